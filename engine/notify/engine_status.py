@@ -190,6 +190,8 @@ class PageOutline(msgspec.Struct, frozen=True, omit_defaults=True):
     """The fields that take the place of those with the same label."""
     in_headline: tuple[str, ...] = ()
     """The labels of the fields that are needed only if the headline has to be cut."""
+    incidents: tuple[NotificationField, ...] = ()
+    """One line for each incident, in a message about several."""
 
 
 class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -294,6 +296,8 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     page: PageOutline | None = None
     ends_with_command: bool = False
     """Whether ``do`` ends with a command."""
+    short_title: str = ""
+    """What is broken, without the impact and the details. An earlier release has stored none."""
 
 
 class ActiveWarning(msgspec.Struct, frozen=True):

@@ -3,7 +3,7 @@
 There is one notification per incident, one summary for an alert storm, and one for a flapping incident.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import accumulate
 
 import msgspec
@@ -17,8 +17,9 @@ from engine.notify.engine_status import (
     NotificationField,
     NotificationStage,
     OpenProblem,
+    PageOutline,
 )
-from engine.notify.message import NotificationMessage
+from engine.notify.message import NotificationMessage, to_plain_line
 from engine.notify.novelty import CauseHistory, FailureHistory, fault_of
 from engine.stream.findings import REPEATED_CRASH_CHECK
 from engine.summary.phrases import join_with_and
@@ -37,6 +38,8 @@ MAX_SITE_CHARACTERS = 160
 """Room for host names in a summary's title. The first incident's title must still fit a headline."""
 MAX_RESOLVED_IN_SUMMARY = 10
 """Maximum number of resolved incidents listed in a summary notification."""
+MAX_INCIDENT_LINES, MAX_LINE_TITLE = 16, 120
+"""What a phone shows of several incidents. The state machine keeps no more of them open."""
 REGROUP_WINDOW_MS = 600_000
 """An incident that recurs within this time reuses its previous notification."""
 RESOLVE_DELAY_MS = 30_000
@@ -63,6 +66,14 @@ FLAPPING_BUT_RESOLVED = (
     "recovered; this notification stays open until the fault has not recurred for "
     f"{REGROUP_WINDOW_MS // 60000} min"
 )
+_CLOSED = "Closed"
+_ABOUT_ALL = (FieldLabel.OVERDUE, FieldLabel.RECURRING, FieldLabel.RESOLVED, _CLOSED)
+"""The fields that a phone shows beside the lines of several incidents."""
+_STAGE_NAMES = {
+    NotificationStage.MENDING: "Triggered",
+    NotificationStage.ASKS: "Approval required",
+    NotificationStage.PEOPLE: "Escalated",
+}
 
 
 class IncidentGroup(msgspec.Struct, omit_defaults=True):
@@ -399,7 +410,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             numbers=tuple(sorted(number for case in about for number in case.numbers)),
             cause_status=worst.last.cause_status,
             cause=worst.last.cause,
-            page=worst.last.page if len(keys) == 1 and not worst.shared else None,
+            page=_outline(cases, stages, facts),
             finding=worst.last.finding,
             what_changed=worst.last.what_changed,
             severity=severity,
@@ -542,7 +553,7 @@ def _summary(
         if stage is not NotificationStage.OVER
     ]
     over = len(cases) - len(open_ones)
-    label = "Closed" if any(it.is_unverified for it in cases) else FieldLabel.RESOLVED
+    label = _CLOSED if any(it.is_unverified for it in cases) else FieldLabel.RESOLVED
     ended = (NotificationField(label, f"{over} of {len(cases)}"),) if over else ()
     if not open_ones:
         told = tuple(
@@ -552,6 +563,43 @@ def _summary(
     title = _and_others([fact.label for fact in open_ones])
     first = cases[stages.index(max(stages, key=lambda it: it.rank))]
     return _with_sites(title, first, cases), (*open_ones, *ended)
+
+
+def _outline(
+    cases: Sequence[IncidentGroup],
+    stages: Sequence[NotificationStage],
+    facts: Sequence[NotificationField],
+) -> PageOutline | None:
+    """Return what a phone shows of a message's ``facts``. Of several incidents, each has one line."""
+    first = cases[0]
+    if not first.shared and len(first.open) < 2:
+        return first.last.page if first.open else None
+    ranked = sorted(zip(cases, stages, strict=True), key=lambda it: (not it[0].open, -it[1].rank))
+    # While any incident is open, a field counts the resolved ones.
+    listed = [it for it in ranked if it[1] is not NotificationStage.OVER] or ranked
+    lines = [line for case, stage in listed for line in _incident_lines(case, stage)]
+    if (more := len(lines) - MAX_INCIDENT_LINES) > 0:
+        lines[MAX_INCIDENT_LINES:] = [NotificationField("Not listed", f"{more} more")]
+    # The headline's next step may refer to a command that is too long for it.
+    own = first.last.page or PageOutline()
+    commands = {it.label for it in facts if it.is_command}.difference(own.omitted)
+    omitted = (it.label for it in facts if it.label not in (*_ABOUT_ALL, *commands))
+    return PageOutline(omitted=tuple(dict.fromkeys(omitted)), incidents=tuple(lines))
+
+
+def _incident_lines(case: IncidentGroup, stage: NotificationStage) -> Iterator[NotificationField]:
+    """Yield the number, the state and the short title of a group's open incidents, or else of its last one."""
+    problems = sorted(case.open.values(), key=lambda it: -it.stage.rank) or [case.last]
+    for it in problems:
+        if case.open:
+            state = _STAGE_NAMES.get(it.stage if problems[1:] else stage, "Open")
+            title = it.short_title or it.title
+        else:
+            ended = _CLOSED if case.is_unverified else "Resolved"
+            state, title = ended if stage is NotificationStage.OVER else "Flapping", case.title
+        number = it.key.rpartition("#")[2]
+        label = f"#{number} {state}" if number.isdecimal() else state
+        yield NotificationField(label, to_plain_line(title, MAX_LINE_TITLE))
 
 
 def _with_sites(title: str, first: IncidentGroup, cases: Sequence[IncidentGroup]) -> str:

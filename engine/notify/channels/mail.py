@@ -17,6 +17,7 @@ from engine.core.codec import Malformed
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.delivery import DeliveryAction
 from engine.notify.message import as_text, lines_of, to_plain_line
+from engine.notify.pages import phone_lines
 from engine.notify.secrets import Secrets
 from engine.notify.settings import SmtpConfig
 
@@ -25,6 +26,7 @@ SMTP_TIMEOUT_S = 20.0
 NO_SUCH_ADDRESS = frozenset({550, 551, 553})
 MAX_REPLY_CHARACTERS = 160
 """Maximum number of characters of a server's error text that are reported."""
+DETAILS_HEADING = "More about this:"
 _FULL_NAME = re.compile(
     r"(?=.{4,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]*[a-z0-9]", re.IGNORECASE
 )
@@ -33,7 +35,7 @@ _FULL_NAME = re.compile(
 def build_email(
     letter: Notification, sender: str, to: Sequence[str], zone: tzinfo | None
 ) -> EmailMessage:
-    """Build the email for a notification.
+    """Build the email for a notification: the lines that a phone shows, and then the others.
 
     Raises:
         Malformed: An email address is invalid.
@@ -58,11 +60,14 @@ def build_email(
         mail["In-Reply-To"] = mail["References"] = f"<{thread}@{domain}>"
     mail["Date"] = format_datetime(localtime())
     mail["Auto-Submitted"] = "auto-generated"
-    lines = [as_text(fact) for fact in lines_of(message, zone)]
+    page = phone_lines(message, zone)
+    lines = [as_text(it) for it in page]
     if letter.repeats:
         lines.append(
             "(This may be a duplicate: the mail server did not confirm the first attempt.)"
         )
+    if details := [as_text(it) for it in lines_of(message, zone) if it not in page]:
+        lines += ["", DETAILS_HEADING, *details]
     mail.set_content("\n".join([message.headline(), "", *lines, ""]))
     return mail
 
