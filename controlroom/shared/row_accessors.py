@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from engine.core.types import AssessmentVerdict
 from engine.stream import legacy_rows
+from engine.stream.listed_operations import operation_in
 from engine.stream.state import (
     UNVERIFIED_STATUS,
     DeployRow,
@@ -126,8 +127,8 @@ class BatchOperation(NamedTuple):
 
 def parse_operation(operation: str) -> BatchOperation:
     """Split an item of ``LedgerRow.operations``, which has the form ``author: tag``."""
-    author, _, tag = operation.partition(": ")
-    return BatchOperation(author, tag)
+    found = operation_in(operation)
+    return BatchOperation(found.author, found.shown_tag)
 
 
 # --- drills and deployments -----------------------------------------------------------------------

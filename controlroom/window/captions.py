@@ -14,7 +14,7 @@ from controlroom.window.scene.incident_timing import CARRY_S, FALL_S, FLY_S, NOT
 from controlroom.window.scene.palette import BAD, GOLD, INK, KINDS, OK, WARN, Colour
 from controlroom.window.timeline import TimelineMark
 from engine.core.installation import COMMAND
-from engine.stream.labels import author_label, event_label, status_label
+from engine.stream.labels import author_label, closed_label, event_label, status_label
 from engine.stream.state import ScreenState
 
 DWELL_S = 2.6
@@ -233,7 +233,7 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
             title = (
                 "The incident is resolved"
                 if good
-                else f"Closed: {cut(status_label(entry.text).removeprefix('closed, '), 40)}"
+                else f"Closed: {cut(closed_label(entry.text), 40)}"
             )
             told = f"{status_label(words)}, {since_s:.1f} s after the first agent detected it"
             return Caption("CLOSED", title, told, OK if good else WARN)

@@ -212,6 +212,8 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     walk: RequestWalk | None = None
     """The data from which ``chain`` was printed. A node of an earlier release sends none."""
     measurements: tuple[Measurement, ...] = ()
+    past_summary: str = ""
+    """The summary for a closed incident, if that differs: ``was down`` for ``is down``."""
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:

@@ -201,6 +201,7 @@ class ReportBuilder:
             finding,
             object=replace(finding.object, name=name),
             summary=self._text(finding.summary, kept),
+            past_summary=finding.past_summary and self._text(finding.past_summary, kept),
             session=finding.session
             and replace(finding.session, description=self._text(finding.session.description, kept)),
             next_command=command if is_safe else "",

@@ -17,6 +17,11 @@ def duration(ms: int) -> str:
     return f"{ms} ms"
 
 
+def recent_and_past(seconds: int) -> tuple[str, str]:
+    """Name the period of a measurement for a finding's ``summary`` and for its ``past_summary``."""
+    return f"in the last {seconds} s", f"within {seconds} s"
+
+
 def size(count: int) -> str:
     """Format a number of bytes, such as ``1.5 GiB``."""
     for unit, shift in (("GiB", 30), ("MiB", 20), ("KiB", 10)):

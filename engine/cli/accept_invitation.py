@@ -10,11 +10,11 @@ from engine.cli import CommandError
 from engine.cli.operator_client import OperatorClient
 from engine.cli.submit import fetch_config_status
 from engine.consensus.cluster.epoch_config import sign_key_claim
-from engine.consensus.cluster.next_epoch import INVITATION_UNUSABLE, RETRY_HINT
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.net.certificates import fingerprint_of
+from engine.core.rejections import Rejection, is_rejection
 from engine.core.signing import Ed25519Signer
 from engine.core.types import CommandId, InvitationAccepted, Operation
 from engine.stream.invitation import OperatorInvitation, read_invitation
@@ -164,7 +164,7 @@ async def _replace_one_time_key(
         if reply.accepted:
             return
         # The key was used in this epoch, perhaps by our own last attempt. Retry in the next epoch.
-        waits = RETRY_HINT in reply.reason or INVITATION_UNUSABLE in reply.reason
+        waits = is_rejection(reply.reason, Rejection.SIGN_AGAIN, Rejection.UNUSABLE_INVITATION)
         if not waits or time.monotonic() > deadline:
             if await _is_key_active(RemoteEngine(known, own)):
                 return  # The key took effect while this request was in flight.

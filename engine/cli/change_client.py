@@ -14,6 +14,7 @@ from engine.core.types import Digest, RevertRequested
 from engine.incidents.change_status import ChangeStatus
 from engine.incidents.postmortem.escaping import plain
 from engine.incidents.views.undo_progress import UndoProgress, UndoStage
+from engine.remediation.actuator.socket_reply import refusal_reason
 from engine.stream.changes import ShownChange
 from engine.stream.link import EngineUnavailable
 from engine.summary.change_text import undo_advice
@@ -67,7 +68,7 @@ class ChangeClient:
                 found = msgspec.json.decode(await self._client.ask(request), type=ChangeStatus)
             except (CommandError, EngineUnavailable, msgspec.DecodeError) as error:
                 if not self._has_answered or time.monotonic() >= deadline_s:
-                    raise CommandError(str(error).removeprefix("refused: ")) from None
+                    raise CommandError(refusal_reason(str(error))) from None
                 self._progress.show(f"Retrying: {error}")
                 await asyncio.sleep(POLL_INTERVAL_S)
             else:

@@ -12,6 +12,7 @@ from engine.consensus.cluster.first_operator import ABOUT, FirstOperatorClaim
 from engine.core.codec import encode
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.remediation.actuator.socket_reply import refusal_reason
 from engine.stream.remote import NotAdmitted, RemoteEngine
 from engine.stream.wire import SignedCommand
 
@@ -82,4 +83,4 @@ async def _claim(afar: RemoteEngine) -> str:
         return SignedCommand(secrets.token_hex(8), request, about=ABOUT)
 
     reply = await afar.say(command)
-    return "" if reply.accepted else reply.reason.removeprefix("refused: ")
+    return "" if reply.accepted else refusal_reason(reply.reason)

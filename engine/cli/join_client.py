@@ -21,6 +21,7 @@ from engine.consensus.cluster.join_tokens import NodeServices
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, encode
 from engine.core.installation import COMMAND
+from engine.core.rejections import Rejection, is_rejection
 from engine.core.signing import Ed25519Signer
 from engine.core.types import CommandId, NodeJoined
 from engine.server.nodes.join_protocol import (
@@ -229,7 +230,7 @@ class JoinClient:
                 return f"retrying: {error}"  # The next request detects a revoked token.
             if not refusal:
                 self._submitted_s = time.monotonic()
-            is_busy = is_postponed(refusal) or "too many" in refusal
+            is_busy = is_postponed(refusal) or is_rejection(refusal, Rejection.BUSY)
             self._refusals = self._refusals + 1 if refusal and not is_busy else 0
             if self._refusals >= MAX_REFUSALS:
                 raise CommandError(f"the swarm rejected this node: {refusal}")

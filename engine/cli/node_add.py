@@ -27,6 +27,7 @@ from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.core.rejections import Rejection, is_rejection
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import (
     AuthorId,
@@ -180,7 +181,7 @@ async def _enrol(
                 # The node signs its claim for one epoch, and other commands may have ended that
                 # epoch.
                 attempts += 1
-                if "hold this key" not in str(error) or attempts > MAX_ATTEMPTS:
+                if not is_rejection(str(error), Rejection.UNPROVEN_KEY) or attempts > MAX_ATTEMPTS:
                     raise
             else:
                 await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
@@ -244,7 +245,9 @@ async def _add_services(
         try:
             await _submit_services(asking, standing, name, found, may)
         except CommandError as error:
-            lost_race = isinstance(error, _ServicesReplaced) or "by now" in str(error)
+            lost_race = isinstance(error, _ServicesReplaced) or is_rejection(
+                str(error), Rejection.EDIT_CONFLICT
+            )
             if not lost_race or attempt == MAX_ATTEMPTS:
                 raise
             # Another node's change took the name. This node renames its service once that takes

@@ -10,6 +10,7 @@ from engine.cli.submit import fetch_config_status, role_name, submit_and_wait, w
 from engine.consensus.cluster.key_holders import KeyIssuer
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.installation import COMMAND
+from engine.core.rejections import Rejection, is_rejection
 from engine.core.types import AuthorId, KeyRevoked, OperatorRole
 
 __all__ = ["UNRECORDED", "local_time", "revoke_operator"]
@@ -93,7 +94,8 @@ async def _void_unattributed(
             # This also revokes the key of a guest who has accepted in the meantime.
             ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
         except CommandError as error:
-            if "no such operator" not in str(error):  # Else it has expired, or is revoked already.
+            # An unknown operator has expired, or is revoked already.
+            if not is_rejection(str(error), Rejection.UNKNOWN_OPERATOR):
                 raise CommandError(
                     f"the invitation of {name} is still open: {error}. To revoke it: "
                     f"{COMMAND} access revoke {name}"

@@ -13,7 +13,6 @@ from engine.cli.operator_client import POLL_INTERVAL_S, RESUBMIT_AFTER_S, Operat
 from engine.cli.service_argument import selected_entry
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
 from engine.consensus.cluster.fleet_manifest import MAX_FLEET_BYTES, Manifest
-from engine.consensus.cluster.next_epoch import RETRY_HINT
 from engine.consensus.cluster.operator_requests import (
     ClusterConfigStatus,
     ClusterStatusRequest,
@@ -23,6 +22,7 @@ from engine.consensus.state_machine.authority import required_operator_role
 from engine.core.codec import encode
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.core.rejections import Rejection, is_rejection
 from engine.core.types import (
     AuthorId,
     ChangeDeclared,
@@ -54,8 +54,8 @@ __all__ = [
 PROGRESS_INTERVAL_S = 2.0
 MAX_POSTPONEMENTS = 8
 """Maximum number of times that the timeout restarts because other changes have filled the epoch."""
-_POSTPONED = (RETRY_HINT, "wait for the next epoch", "of another cluster or epoch")
-"""Substrings of rejection reasons that no longer apply in a later epoch."""
+_POSTPONED = (Rejection.SIGN_AGAIN, Rejection.EPOCH_FULL, Rejection.WRONG_EPOCH)
+"""The rejections that no longer apply in a later epoch."""
 OperationFactory = Callable[[CommandId], Operation]
 """A function that builds an operation from its command ID."""
 
@@ -143,7 +143,7 @@ def require_role(
 
 def is_postponed(objection: str) -> bool:
     """Check whether the reason for a command's rejection is temporary, so it can be retried later."""
-    return any(it in objection for it in _POSTPONED)
+    return is_rejection(objection, *_POSTPONED)
 
 
 async def submit_and_wait(
@@ -178,7 +178,7 @@ async def submit_and_wait(
                 if len(full_epochs) <= MAX_POSTPONEMENTS:
                     deadline = time.monotonic() + within_s
             elif standing.answered and standing.objection:
-                is_old = asking.is_node and "not authorized" in standing.objection
+                is_old = asking.is_node and is_rejection(standing.objection, Rejection.UNAUTHORIZED)
                 advice = f". On the engine's host, run: {COMMAND} admin upgrade" * is_old
                 raise CommandError(f"the agents rejected the change: {standing.objection}{advice}")
             elif standing.answered:
@@ -195,7 +195,7 @@ async def submit_and_wait(
             try:
                 await asking.ask(SubmitChangeRequest(*asking.wished(), command.payload))
             except CommandError as error:
-                if not commands and RETRY_HINT not in str(error):
+                if not commands and not is_rejection(str(error), Rejection.SIGN_AGAIN):
                     raise
                 # Rejected during an epoch change. An earlier submission may still be accepted.
             commands.append(command.id)

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from engine.core.limitation import Limitation
 
 _PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
+_RECENT_PERIOD = re.compile(r"\bin the last (?:(?=\d)|(?P<one>(?=minute|hour)))")
 
 
 def limitation_in(text: str) -> Limitation:
@@ -48,3 +49,9 @@ def strip_measurements(seen: str) -> str:
 def is_version_summary(summary: str, new_version: str) -> bool:
     """Check whether a change's summary ends with its new version, and so is about nothing else."""
     return summary.removesuffix(".").endswith(f" to {new_version}")
+
+
+def in_past_tense(summary: str, *, is_site_outage: bool) -> str:
+    """Reword a finding that has no past form: ``in the last 44 s`` becomes ``within 44 s``."""
+    text = _RECENT_PERIOD.sub(lambda it: "within " if it["one"] is None else "within one ", summary)
+    return text.replace(" is down", " was down", 1) if is_site_outage else text

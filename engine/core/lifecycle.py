@@ -12,6 +12,7 @@ from typing import Protocol
 
 import msgspec
 
+from engine.core.exit_codes import code_text
 from engine.core.types import ChangeInitiator as Who
 from engine.core.types import ServiceChangeKind as What
 
@@ -72,7 +73,7 @@ After more than this, the service is considered to be failing.
 """
 START_TIME_TOLERANCE_MS = 500
 """How much the start time of one process instance may differ between two polls."""
-CLEAN_EXIT = "code 0"
+CLEAN_EXIT = code_text(0)
 """The exit status of a process that finished successfully."""
 NOT_RUN_YET = "it has not run yet"
 """The exit status that is shown for a job that has never run."""

@@ -7,9 +7,17 @@ result depends only on the line's constant parts, so similar lines keep the same
 
 import re
 
-__all__ = ["is_upstream_error", "truncate_log_line", "truncate_middle", "unwrap_upstream_error"]
+__all__ = [
+    "first_clause",
+    "is_upstream_error",
+    "truncate_log_line",
+    "truncate_middle",
+    "unwrap_upstream_error",
+]
 
 CUT = "…"
+_ASIDE = re.compile(r" \((?:[^()]|\([^()]*\))*\)")
+_CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
 _HEAD = re.compile(
     # Logger prefixes: times, numbers, IDs and levels, in any brackets.
     r"^(?:[\W_]*(?:<(?:time|number|id|hex|address)>|(?i:emerg|alert|crit(?:ical)?|error|warn(?:ing)?|notice|info))"
@@ -84,3 +92,8 @@ def truncate_middle(text: str, most: int) -> str:
         return text
     tail = (most - 1) * 3 // 5
     return f"{text[: most - 1 - tail]}{CUT}{text[len(text) - tail :]}" if tail > 0 else text[:most]
+
+
+def first_clause(text: str) -> str:
+    """Cut prose at its first full stop or semicolon outside a quotation, and drop its parentheses."""
+    return _CLAUSE_END.split(_ASIDE.sub("", text), maxsplit=1)[0]

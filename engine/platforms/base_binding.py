@@ -160,15 +160,19 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
         """Return the command that prints the last output of the service's local processes, if any does."""
         return ()
 
+    def why_unsupported(self, action: Action) -> str:
+        """Return why ``action`` cannot run, or an empty string if it can."""
+        return ""
+
     def line_for(self, action: Action) -> str:
-        """Return the shell command for ``action``, or a text starting with ``nothing`` if none exists."""
+        """Return the shell command for ``action``, or ``no_line`` with the reason if it is unsupported."""
         raise NotImplementedError
 
     @property
     def start_line(self) -> str:
         """The shell command that starts the service when it is down, or an empty string."""
-        line = self.line_for(RestartService(ServiceName(""), InstanceId(0, 0, "")))
-        return "" if line.startswith("nothing") else line
+        restart = RestartService(ServiceName(""), InstanceId(0, 0, ""))
+        return "" if self.why_unsupported(restart) else self.line_for(restart)
 
     @property
     def resume_line(self) -> str:
@@ -201,3 +205,8 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
     def scale_line(self, action: SetParameter) -> str:
         """Return the shell command that changes the number of replicas."""
         raise NotImplementedError
+
+
+def no_line(reason: str) -> str:
+    """Return the text that is shown in place of the command of an unsupported action."""
+    return f"nothing: {reason}"

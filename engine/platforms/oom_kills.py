@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from engine.core.exit_codes import OOM_KILL, signal_text
 from engine.platforms.observed_state import ObservedState
 
 REPORT_LAG_S = 3.0
@@ -11,7 +12,7 @@ MAX_GAP_S = 45.0
 
 An idle process polls every 10 s, and a host often stalls before an OOM kill.
 """
-_KILLED, _OUT_OF_MEMORY = "signal 9", "out of memory"
+_KILLED = signal_text(9)
 
 
 class OomKillMatcher:
@@ -47,5 +48,5 @@ class OomKillMatcher:
         if not is_oom:
             return state
         if state.alive:
-            return replace(state, last_exit=_OUT_OF_MEMORY)
-        return replace(state, exit=_OUT_OF_MEMORY)
+            return replace(state, last_exit=OOM_KILL)
+        return replace(state, exit=OOM_KILL)

@@ -19,7 +19,7 @@ import structlog
 from engine.core.process.priority import normal_priority_hook
 from engine.host import files, identity, kernel
 from engine.host.procfs import read_boot_time_s, read_process_stat, ticks_per_second
-from engine.platforms.command_safety import objection_to
+from engine.platforms.command_safety import safety_error
 
 MAX_OUTPUT_BYTES = 16_384
 KILL_GRACE_S = 2.0
@@ -128,9 +128,8 @@ def _read_output(read: int, heard: bytearray) -> None:
 
 
 def _start(argv: Sequence[str], stdout: int) -> "subprocess.Popen[bytes]":
-    objection = objection_to(argv)
-    if objection:
-        raise PermissionError(objection)
+    if error := safety_error(argv):
+        raise error
     return subprocess.Popen(
         argv,
         stdin=subprocess.DEVNULL,

@@ -6,6 +6,7 @@ untrusted text from monitored systems, and a client must escape them.
 
 import msgspec
 
+from engine.core.text_forms import has_instance_label
 from engine.stream.opinions import ModelOpinion
 
 SEVERITY_NAMES = {1: "SEV1", 2: "SEV2", 3: "SEV3", 4: "SEV4"}
@@ -36,7 +37,7 @@ class FixStep(msgspec.Struct, frozen=True):
     @property
     def host_suffix(self) -> str:
         """The words `` (on HOST)``, unless the text has the host in the name of an instance."""
-        is_named = f" on {self.host} " in f"{self.text} "
+        is_named = has_instance_label(self.text, self.host)
         return "" if is_named or not self.host else f" (on {self.host})"
 
 

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed, decode
+from engine.core.rejections import Rejection
 from engine.core.signing import Domain, Verifier
 from engine.core.types import AuthorId, Signed
 from engine.stream.deploy_commands import DeployCommand, DeployVerb
@@ -69,7 +70,7 @@ class DirectCommandVerifier:
         order = decode(signed.payload, kind)
         key = self._genesis.operators.get(order.author)
         if key is None or not self._verifier.verify(key, domain, signed.payload, signed.signature):
-            raise Malformed("not signed by an operator")
+            raise Malformed(Rejection.UNSIGNED.value)
         if order.cluster != self._genesis.cluster:
             raise Malformed("signed for another cluster")
         if not now_ms <= order.not_after_ms <= now_ms + 2 * COMMAND_TTL_MS:

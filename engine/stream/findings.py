@@ -1,11 +1,12 @@
 """The form in which notifications, UI clients and JSON output present a check's finding. No I/O."""
 
-import re
 from collections.abc import Mapping, Sequence
 
 import msgspec
 
 from engine.checks.model import RequestWalk
+from engine.core.text_forms import has_instance_label
+from engine.core.truncate import first_clause
 
 
 class FindingObject(msgspec.Struct, frozen=True):
@@ -46,12 +47,22 @@ class ShownFinding(msgspec.Struct, frozen=True):
     """The hops of a failing request, as ``inspect`` prints them. They can quote a redacted log line."""
     walk: RequestWalk | None = None
     """The data from which ``chain`` was printed. A finding of an earlier release has none."""
+    past_summary: str = ""
+    """The summary for a closed incident, if that differs."""
 
     @property
     def statement(self) -> str:
         """The summary without a final full stop, followed by the node if it is another machine."""
+        return self._with_node(self.summary)
+
+    @property
+    def short_statement(self) -> str:
+        """The statement, cut to its first clause."""
+        return self._with_node(first_clause(self.summary))
+
+    def _with_node(self, text: str) -> str:
         node = "" if self.check in _NAME_THEIR_HOSTS else self.node
-        return statement_of(self.summary, node, self.service)
+        return statement_of(text, node, self.service)
 
 
 def statement_of(summary: str, node: str, service: str = "") -> str:
@@ -59,8 +70,8 @@ def statement_of(summary: str, node: str, service: str = "") -> str:
 
     The node is left out if the summary has it in the label of ``service``.
     """
-    label = re.escape(f"{service.removesuffix(f'-{node}')} on {node}")
-    is_named = not node or (service and re.search(rf"{label}(?![\w-])", summary))
+    name = service.removesuffix(f"-{node}")
+    is_named = not node or (service and has_instance_label(summary, node, name))
     return summary.rstrip(".") + ("" if is_named else f" (on node {node})")
 
 

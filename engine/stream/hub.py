@@ -21,6 +21,7 @@ from engine.core.net.access import AccessScope, Grant, ListenConfig
 from engine.core.net.token import load_or_create_token
 from engine.core.paths import DataPaths
 from engine.core.redacted_fields import FieldRedactor, redact_fields
+from engine.core.rejections import Rejection
 from engine.stream.admission import UNAUTHORISED, Admission
 from engine.stream.client import ConnectedClient
 from engine.stream.fanout import FanOut, StreamCounters
@@ -354,7 +355,8 @@ class Hub:
             self._reply(client, CommandReply(command.id, False, "this token is read-only"))
         elif len(client.orders) >= MAX_PENDING_COMMANDS or not client.may_command(time.monotonic()):
             self.counters.flooded += 1
-            self._reply(client, CommandReply(command.id, False, "too many commands; wait a second"))
+            reason = f"{Rejection.BUSY} commands; wait a second"
+            self._reply(client, CommandReply(command.id, False, reason))
         else:
             client.orders = (*client.orders, command)
             if len(client.orders) == 1:

@@ -101,3 +101,8 @@ def source_label(name: str) -> str:
 def author_label(author: str) -> str:
     """Return the label of an event's author: ``agents`` for a decision of the whole swarm."""
     return "agents" if author == "council" else author
+
+
+def closed_label(status: str) -> str:
+    """Return the label of a status for a place that already says that the incident is closed."""
+    return "not verified" if status == UNVERIFIED_STATUS else status_label(status)

@@ -74,6 +74,12 @@ class PastIncident(StreamRow, frozen=True):
     """The node of ``service``. Empty for the engine's own machine."""
     served_ms: int = 0
     """When users were served again, if that is known to precede ``closed_ms``. Otherwise 0."""
+    fix_kinds: tuple[str, ...] = ()
+    """The kinds of the swarm's completed actions in ``repair``, such as ``restart-service``."""
+    fixed_services: tuple[str, ...] = ()
+    """The services of all actions in ``repair``, and the names that they share with other instances."""
+    is_unnamed_alert: bool = False
+    """Whether ``title`` only says that an alert has fired, because the ledger lacks its name."""
 
     @property
     def label(self) -> str:

@@ -188,6 +188,7 @@ def actions_taken(
                 helped,
                 why,
                 attempt.number,
+                kind=str(action.__struct_config__.tag),
             )
         for action in failed_actions(attempt):
             text = f"tried to {describe_action(labelled(council, action), over=False)}"

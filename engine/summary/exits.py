@@ -1,11 +1,11 @@
 """Distinguishes a crash from a stop. The diagnosis has one fault kind for both. No I/O."""
 
-import re
 from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
 from engine.consensus.state_machine import IncidentStateMachine
+from engine.core.exit_codes import exit_in
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import FaultKind, ServiceChangeKind, ServiceName
 from engine.summary.model import ExitKind, SuspectedCause
@@ -13,17 +13,12 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 STOP_LOOKBACK_MS = 600_000
 """An earlier stop says nothing about an incident, because the ledger does not record every start."""
-_CRASH_REASON = re.compile(
-    # SIGHUP, SIGINT and SIGTERM ask a process to exit. Some programs then return 128 + the signal.
-    r"\bcode (?!(?:0|129|130|143)\b)|\bsignal\b(?! (?:1|2|15)\b)"
-    r"|out of memory|too quickly|too often|errored|restarted \d+ times|watchdog|core-dump"
-)
 _CLEAN_ENDS = frozenset({ServiceChangeKind.STOPPED, ServiceChangeKind.ENDED})
 
 
 def is_crash(how: str) -> bool:
     """Check whether an exit, such as ``signal 11``, shows a failure rather than a request to stop."""
-    return bool(_CRASH_REASON.search(how))
+    return exit_in(how).is_crash
 
 
 def with_recorded_exit(
@@ -66,5 +61,5 @@ def _observed_exit(window: SlidingWindow, service: ServiceName) -> ExitKind | No
         return ExitKind.STOPPED
     if status.alive:
         is_back = view is not None and view.life.again
-        return ExitKind.CRASHED if is_back and _CRASH_REASON.search(status.last_exit) else None
-    return ExitKind.CRASHED if _CRASH_REASON.search(status.exit) else ExitKind.NOT_RUNNING
+        return ExitKind.CRASHED if is_back and is_crash(status.last_exit) else None
+    return ExitKind.CRASHED if is_crash(status.exit) else ExitKind.NOT_RUNNING

@@ -5,7 +5,6 @@ result may go to an LLM. The result of ``reported_finding`` has text from the mo
 is for people only.
 """
 
-import re
 from collections.abc import Iterator, Sequence
 from http import HTTPStatus
 
@@ -27,7 +26,7 @@ from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
-from engine.core.legacy_text import hops_in
+from engine.core.legacy_text import hops_in, in_past_tense
 from engine.core.types import Digest, Finding, SourceKind
 from engine.stream.changes import UNHEALTHY_CHECK
 from engine.stream.findings import DEGRADED_CHECK, REPEATED_CRASH_CHECK, FindingObject, ShownFinding
@@ -41,7 +40,6 @@ MAX_FINDINGS_PER_INCIDENT = 8
 INSPECT_COMMAND = f"{COMMAND} inspect"
 """The next command of a finding whose own is not known."""
 _DIGEST_NAME = "sha256:"
-_RECENT_PERIOD = re.compile(r"\bin the last (?:(?=\d)|(?P<one>(?=minute|hour)))")
 
 
 def registry_finding(finding: Finding) -> ShownFinding:
@@ -96,6 +94,7 @@ def reported_finding(finding: CheckFinding, node: str) -> ShownFinding:
         check=finding.check,
         object=FindingObject(_line(finding.object.kind), _line(finding.object.name)),
         summary=_line(finding.summary),
+        past_summary=_line(finding.past_summary),
         next_command=_line(finding.next_command),
         details=tuple(map(_line, finding.details[:MAX_DETAILS])),
         service=finding.service,
@@ -116,13 +115,10 @@ def _line(text: str) -> str:
 
 
 def as_past(finding: ShownFinding) -> ShownFinding:
-    """Reword a finding for a closed incident: ``in the last 44 s`` becomes ``within 44 s``."""
-    summary = _RECENT_PERIOD.sub(
-        lambda it: "within " if it["one"] is None else "within one ", finding.summary
-    )
-    if finding.check == SITE_DOWN.id:
-        summary = summary.replace(" is down", " was down", 1)
-    return replace(finding, summary=summary)
+    """Return a finding with its summary for a closed incident."""
+    is_site = finding.check == SITE_DOWN.id
+    summary = finding.past_summary or in_past_tense(finding.summary, is_site_outage=is_site)
+    return replace(finding, summary=summary, past_summary="")
 
 
 def failing_sites(findings: Sequence[ShownFinding]) -> list[str]:

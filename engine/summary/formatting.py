@@ -11,6 +11,7 @@ from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, Orchestrator
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
 from engine.core.legacy_text import strip_baseline, strip_measurements
+from engine.core.truncate import first_clause
 from engine.core.types import ChangeInitiator, ChangeKind, ChangeVerdict, CitationKind, FaultKind
 from engine.stream.incident_status import format_time_span as format_time_span
 from engine.summary.actions import actor_name
@@ -49,8 +50,6 @@ MAX_LAST_CHANGES, LATE_CHANGE_MS = 2, 15_000
 MINUTE_MS, HOUR_MS = 60_000, 3_600_000
 BLAMED_LABEL, CHANGES_LABEL = "Blamed change", "Recent changes"
 COMPARISON_LABEL = "Comparison"
-_ASIDE = re.compile(r" \((?!on node )(?:[^()]|\([^()]*\))*\)")
-_CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
 _HOST_NAME = re.compile(r"(?:[a-z\d-]{1,63}\.){1,8}[a-z]{2,63}[ :,]")
 _IDENTIFIER = re.compile(r"[\d_→]")
 _CAUSE_UNKNOWN = "cause unknown"
@@ -166,6 +165,13 @@ def describe_problem(account: IncidentSummary) -> str:
     if account.declared_title:
         return _observed_symptom(account) or account.declared_title
     return _observed_symptom(account) or f"{_assumed_symptom(account)}; {_CAUSE_UNKNOWN}"
+
+
+def is_about_unnamed_alert(account: IncidentSummary) -> bool:
+    """Check whether ``describe_problem`` has only an alert without its name to describe."""
+    if account.cause is not None or account.finding is not None or account.alerts:
+        return False
+    return any(it.is_alert for it in anomalies_of(account)[:1])
 
 
 def _describe_cause(account: IncidentSummary, cause: SuspectedCause, *, over: bool) -> str:
@@ -338,10 +344,12 @@ def _with_sites(account: IncidentSummary, text: str) -> str:
 def _short_problem(account: IncidentSummary) -> str:
     cause, names = account.cause, service_names(account)
     if cause is None:
-        symptom = _first_clause(_observed_symptom(account, has_share=False))
+        if account.finding is not None:
+            return capitalize_first(account.finding.short_statement, names)
+        symptom = first_clause(_observed_symptom(account, has_share=False))
         return capitalize_first(symptom or _assumed_symptom(account), names)
     if cause.finding is not None:
-        return capitalize_first(_first_clause(cause.finding.statement), names)
+        return capitalize_first(cause.finding.short_statement, names)
     text = _describe_fault(cause, over=account.is_over or _has_recovered(account))
     status = "" if cause.is_confirmed or cause.is_requested_undo else " (suspected)"
     return capitalize_first(text, names) + status
@@ -361,11 +369,6 @@ def service_names(account: IncidentSummary | None) -> list[str]:
         *(_first_word(it.summary) for it in account.findings),
         *(it.service for it in account.alerts),
     ]
-
-
-def _first_clause(statement: str) -> str:
-    """Return the first sentence of a statement, without the details in parentheses."""
-    return _CLAUSE_END.split(_ASIDE.sub("", statement), maxsplit=1)[0]
 
 
 def _observed_headline(account: IncidentSummary) -> str:

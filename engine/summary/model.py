@@ -169,6 +169,8 @@ class IncidentAction(SummaryStruct, frozen=True):
     """Whether the action is the undo of a change, and the actuator objected to that undo itself."""
     is_coincident: bool = False
     """Whether somebody else took the action, and only its time connects it with the incident."""
+    kind: str = ""
+    """The tag of an action that the swarm has completed, such as ``restart-service``."""
 
 
 class PrecedingChange(SummaryStruct, frozen=True):

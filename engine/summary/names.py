@@ -149,10 +149,14 @@ def labelled_finding(fleet: Manifest, finding: ShownFinding) -> ShownFinding:
     or follows a preposition, and precedes any quotation, so a path, a user or a database keeps its name.
     Elsewhere, the instances on the finding's node have their shared names.
     """
-    summary = _with_label(fleet, finding.service, finding.summary)
+    summary, past = (
+        _with_shared_names(fleet, finding.node, _with_label(fleet, finding.service, it))
+        for it in (finding.summary, finding.past_summary)
+    )
     return replace(
         finding,
-        summary=_with_shared_names(fleet, finding.node, summary),
+        summary=summary,
+        past_summary=past,
         details=tuple(_with_shared_names(fleet, finding.node, it) for it in finding.details),
         chain=tuple(_with_shared_names(fleet, finding.node, it) for it in finding.chain),
         walk=finding.walk

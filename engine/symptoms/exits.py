@@ -1,13 +1,14 @@
 """How a service's process last ended. No I/O."""
 
+from engine.core.exit_codes import OOM_KILL, exit_in, signal_text
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import ServiceName
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
 
-KILLED = frozenset({"signal 9", "signal 15", "signal 2", "signal 1"})
+KILLED = frozenset(map(signal_text, (9, 15, 2, 1)))
 """The exits of a process that was ended from outside."""
-OUT_OF_MEMORY = "out of memory"
+OUT_OF_MEMORY = OOM_KILL
 
 
 def last_exit(window: SlidingWindow, service: ServiceName) -> str:
@@ -22,12 +23,12 @@ def last_exit(window: SlidingWindow, service: ServiceName) -> str:
 
 def was_killed(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether the process was last ended from outside. Notes, such as a count of restarts, are ignored."""
-    return last_exit(window, service).partition(",")[0] in KILLED
+    return exit_in(last_exit(window, service)).was_killed
 
 
 def was_signalled(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether a signal that the orchestrator did not send last ended the process."""
-    return last_exit(window, service).startswith("signal")
+    return exit_in(last_exit(window, service)).signal is not None
 
 
 def down_reports(window: SlidingWindow, service: ServiceName, now_ms: int) -> tuple[int, int]:

@@ -8,11 +8,12 @@ from msgspec.structs import replace
 from engine.checks.model import CheckedObject
 from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import INVALID_CONFIGURATION
+from engine.core.exit_codes import exit_in
 from engine.walk.errors import LoggedError, decisive_error, errors_in, quoted
 from engine.walk.mentions import CONFINEMENT, MentionTests
 from engine.walk.model import NEW_S, Cause, Step, StepResult, System, WalkedService, not_checked
 from engine.walk.paths import path_cause, with_repair
-from engine.walk.relevance import is_reported, lines_after, rival_of, was_survived
+from engine.walk.relevance import is_reported, lines_after, rival_of, unsurvived_first, was_survived
 from engine.walk.suspects import blamed_file, newest_changes, suspected, unproven_cause
 
 MAX_ERRORS = 6
@@ -40,7 +41,8 @@ class StartTests:
         self._steps.append(
             Step(f"{name} is not running", StepResult.FAILED, reason, down_service=name)
         )
-        if reason.partition(",")[0] in ("signal 9", "signal 15", "out of memory"):
+        ended = exit_in(service.exit)
+        if not service.was_stopped and (ended.signal in (9, 15) or ended.is_out_of_memory):
             summary = f"{name} was killed ({reason})."
             return Cause(
                 True, subject, summary, service.log_command, (name,), True, walk_causes.KILLED.id
@@ -67,7 +69,7 @@ class StartTests:
         if (unmet := self._unit_path(name)) and unmet.is_confirmed:
             return unmet
         self._mentions.unread_logs(name)
-        errors = errors_in(lines)[:MAX_ERRORS]
+        errors = unsurvived_first(errors_in(lines)[:MAX_ERRORS], lines)
         invalid = None if service.is_running else self._configuration_error(name, errors)
         if invalid is not None and is_reported(invalid, lines):
             return self._explain(service, [invalid], is_test=True)

@@ -9,9 +9,9 @@ from typing import Annotated, TypeVar
 
 import msgspec
 
-from engine.consensus.cluster.next_epoch import RETRY_HINT
 from engine.core.codec import Malformed, encode
 from engine.core.installation import COMMAND
+from engine.core.rejections import Rejection, is_rejection
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AttemptApproved, AuthorId, CommandId
 from engine.stream import devices
@@ -42,8 +42,6 @@ T = TypeVar("T")
 Hex32 = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{64}\Z")]
 Hex64 = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{128}\Z")]
 
-_WRONG_EPOCH = (RETRY_HINT, "of another cluster or epoch")
-"""Substrings of the reasons for which a command can be signed again for the next epoch."""
 _ENROL_PAGE = page(
     "Enrol this device",
     '<h1>Enrol this device</h1><div id="enrolment" class="card" aria-live="polite">'
@@ -208,7 +206,7 @@ class _DeviceRoutes:
 
 
 def _failure(status: int, start: str, reason: str) -> _RequestError:
-    is_epoch = any(it in reason for it in _WRONG_EPOCH)
+    is_epoch = is_rejection(reason, Rejection.SIGN_AGAIN, Rejection.WRONG_EPOCH)
     return _RequestError(
         409 if is_epoch else status, f"{start}: {reason}.", may_sign_again=is_epoch
     )

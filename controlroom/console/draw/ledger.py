@@ -18,6 +18,7 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared.row_accessors import parse_operation
 from engine.stream.labels import author_label, event_label
+from engine.stream.listed_operations import operation_in
 from engine.stream.state import LedgerRow
 
 _COLUMNS = (
@@ -28,7 +29,6 @@ _COLUMNS = (
     Column("chain", 12, 2),
 )
 _ROUTINE_TAGS = frozenset({"probed", "elapsed"})
-_IGNORED = " (ignored)"
 
 
 def ledger_lines(
@@ -69,8 +69,8 @@ def _is_notable(row: LedgerRow) -> bool:
 
     It does unless all its operations are probe results, time ticks or were ignored.
     """
-    tags = [parse_operation(it).tag for it in row.operations]
-    return any(it not in _ROUTINE_TAGS and not it.endswith(_IGNORED) for it in tags)
+    listed = map(operation_in, row.operations)
+    return any(it.tag not in _ROUTINE_TAGS and not it.is_ignored for it in listed)
 
 
 def _operations(operations: tuple[str, ...]) -> str:

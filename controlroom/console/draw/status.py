@@ -206,7 +206,8 @@ def banner_lines(
     said = [*_connection_banners(store, now_ns, zone), *_pause_banners(store)]
     if state.swarm is not None and state.swarm.frozen:
         said.append(("❄ FROZEN  all automation is stopped; press space to unfreeze", TextRole.WARN))
-    said += [(f"▲ {clean(notice)}", TextRole.WARN) for notice in fleet_notices(state)]
+    notices = [f"▲ {clean(notice)}" for notice in fleet_notices(state)]
+    said += [(it, TextRole.WARN) for it in notices]
     if state.drill is not None and state.drill.running:
         said.append((f"◇ drill {clean(state.drill.text)}".rstrip(), TextRole.ACCENT))
     asked = _question(store, width)
@@ -217,7 +218,7 @@ def banner_lines(
     for number, (text, role) in enumerate(said):
         spare = room - len(lines) - (len(said) - number)
         suffix = more if number == room - 1 else ""
-        if not spare and text.startswith("▲"):  # A notice begins with what has happened.
+        if not spare and text in notices:  # A notice begins with what has happened.
             parts = [cut_at_word(text, width - 2, suffix)]
         else:
             parts = wrap_and_elide(text + suffix, width - 2, 2 if spare else 1)

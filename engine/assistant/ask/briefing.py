@@ -6,7 +6,6 @@ agents' reasons and orchestrator messages are left out, and a release name is in
 looks like one.
 """
 
-import re
 from collections.abc import Collection, Iterator
 
 from engine.assistant.ask.builtin_answer import AnswerFacts, number_of
@@ -59,14 +58,14 @@ _OUTCOMES = (
 Others may contain orchestrator output.
 """
 _ACTION_TEXTS = {
-    "restarted": "it was restarted",
-    "rolled": "it was rolled back",
-    "deployed": "a release was deployed",
-    "set": "a setting was changed",
-    "ended": "a session was ended",
-    "flushed": "its cache was flushed",
+    "restart-service": "it was restarted",
+    "roll-back": "it was rolled back",
+    "deploy": "a release was deployed",
+    "adjust": "a setting was changed",
+    "end-session": "a session was ended",
+    "flush-cache": "its cache was flushed",
 }
-"""Fixed descriptions of past fixes, keyed by the verb in the stored description."""
+"""Fixed descriptions of past fixes, keyed by the tag of the action."""
 
 
 def build_llm_request(
@@ -125,11 +124,7 @@ def _evidence_items(known: AnswerFacts, services: Collection[str]) -> Iterator[P
 
 def _describe_fix(row: PastIncident) -> str:
     """Describe a past incident's fix with fixed phrases, because release names are untrusted."""
-    deeds = [
-        words
-        for verb, words in _ACTION_TEXTS.items()
-        if re.search(rf"(?:^|, | and ){verb} ", row.repair)
-    ]
+    deeds = [_ACTION_TEXTS.get(it, f"the action {it} was run") for it in row.fix_kinds]
     return " and ".join(deeds) or NOTHING_DONE
 
 

@@ -619,8 +619,7 @@ def _has_repaired(row: PastIncident, services: Collection[str]) -> bool:
 
     If ``services`` is empty, check whether the incident had any fix.
     """
-    said = _WORD.findall(row.repair)
-    return any(it in services for it in said) if services else bool(said)
+    return any(it in services for it in row.fixed_services) if services else bool(row.repair)
 
 
 def incident_keywords(row: PastIncident, *more: str) -> set[str]:

@@ -76,6 +76,7 @@ class Store(msgspec.Struct, frozen=True):
         details: Iterable[str] = (),
         session: SessionTarget | None = None,
         address: str = "",
+        past_summary: str = "",
     ) -> CheckFinding:
         """Return a finding of this store. By default it is about the whole server."""
         return CheckFinding(
@@ -91,4 +92,5 @@ class Store(msgspec.Struct, frozen=True):
             details=tuple(details)[:MAX_DETAILS],
             session=session,
             address=address,
+            past_summary=past_summary,
         )

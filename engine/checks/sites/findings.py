@@ -175,6 +175,7 @@ def site_finding(
         severity=_severity(history, once=once),
         object=CheckedObject("site", site.name),
         summary=f"{site.name} is down ({request}: {result.detail}{origin}).",
+        past_summary=f"{site.name} was down ({request}: {result.detail}{origin}).",
         next_command=shlex.join(command),
         service=backends[0] if len(backends) == 1 else "" if site.is_ingress else site.proxy,
         affected=tuple(backends) if len(backends) > 1 else (),

@@ -15,6 +15,7 @@ from engine.checks.traffic.routes import OTHER_ROUTES, on_site, site_of, without
 from engine.checks.traffic.silence import MIN_CLIENTS
 from engine.checks.traffic.upstreams import NO_SERVER, ROUTED, Upstream
 from engine.checks.traffic_readings import UNPROBED_ROUTES, FailedRequests
+from engine.checks.wording import recent_and_past
 from engine.core.types import FaultKind
 from engine.topology.proxy.model import host_names
 
@@ -157,7 +158,11 @@ def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
 def _led_by_site(finding: CheckFinding) -> CheckFinding:
     if not host_names([finding.site]):
         return finding
-    return msgspec.structs.replace(finding, summary=f"{finding.site}: {finding.summary}")
+    return msgspec.structs.replace(
+        finding,
+        summary=f"{finding.site}: {finding.summary}",
+        past_summary=finding.past_summary and f"{finding.site}: {finding.past_summary}",
+    )
 
 
 def failed_requests(monitor: LogMonitor, log: LogContext) -> Iterator[FailedRequests]:
@@ -386,7 +391,7 @@ def _failing_services(rise: _Rise, log: LogContext) -> list[str]:
     return sorted(alike.intersection(worst.pool)) or [worst.service or log.service]
 
 
-def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckFinding:
+def _finding(check: Check, rise: _Rise, log: LogContext, summary: str, past: str) -> CheckFinding:
     outcomes = rise.outcomes
     clients, others = _affected_clients(rise), outcomes.good_clients - outcomes.bad_clients.keys()
     # If several other clients succeed, the problem lies in what one client sends.
@@ -407,6 +412,7 @@ def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckF
         severity=FindingSeverity.INFO if is_one_client else FindingSeverity.CRITICAL,
         object=CheckedObject(rise.object.kind, without_site(rise.object.name)),
         summary=summary,
+        past_summary=past,
         next_command=log.command,
         service=service,
         affected=tuple(others_failing),
@@ -438,11 +444,12 @@ def _error_finding(rise: _Rise, log: LogContext) -> CheckFinding:
     how = "clients gave up waiting" if status == ABANDONED else f"HTTP {status}"
     if rise.by(1)[0][0].endswith(NO_SERVER):
         how += ", no server available"
-    summary = (
-        f"{_requests_of(rise, log)} failed in the last {rise.window_s} s ({how}); "
+    summary, past = (
+        f"{_requests_of(rise, log)} failed {period} ({how}); "
         f"normally {rise.test.normal_share:.0%} fail.".replace("%", " %")
+        for period in recent_and_past(rise.window_s)
     )
-    finding = _finding(check, rise, log, summary)
+    finding = _finding(check, rise, log, summary, past)
     if status != ABANDONED:
         finding = msgspec.structs.replace(finding, next_command=f"{log.command} | grep -w {status}")
     return finding
@@ -452,11 +459,11 @@ def _latency_finding(rise: _Rise, log: LogContext) -> CheckFinding:
     recent = rise.series.history.between(log.now_ms - 20_000, log.now_ms + 1).percentile_ms(0.5)
     median = f" (median up to {recent / 1_000:g} s)" if recent else ""
     usual = f"; the mean was {rise.series.mean_ms:.0f} ms" if rise.series.mean_ms else ""
-    summary = (
-        f"{_requests_of(rise, log)} were much slower than usual in the last {rise.window_s} s"
-        f"{median}{usual}."
+    summary, past = (
+        f"{_requests_of(rise, log)} were much slower than usual {period}{median}{usual}."
+        for period in recent_and_past(rise.window_s)
     )
-    finding = _finding(LATENCY, rise, log, summary)
+    finding = _finding(LATENCY, rise, log, summary, past)
     if rise.share < 0.5:
         return msgspec.structs.replace(finding, severity=FindingSeverity.INFO)
     return finding

@@ -8,6 +8,7 @@ from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSever
 from engine.checks.traffic import blocking
 from engine.checks.traffic.findings import LogContext
 from engine.checks.traffic.load import CLIENT, ROUTE, USER_AGENT, WINDOW_MS, Surge
+from engine.checks.wording import recent_and_past
 from engine.core.types import FaultKind
 
 SATURATION = Check(
@@ -73,24 +74,24 @@ def saturation_finding(
         USER_AGENT: f'The user agent "{shown}" sent',
         ROUTE: f"The route {shown} received",
     }[surge.kind]
-    summary = (
-        f"{source} {own.requests} of the {surge.total.requests} requests to {site or log.service} "
-        f"in the last {WINDOW_MS // 1_000} s."
-    )
-    block, details = None, list[str]()
+    block, details, harm = None, list[str](), ""
     if surge.is_harmful:
-        summary += (
-            f" Meanwhile, {others.bad} of {others.requests} other requests failed or were slow."
-        )
+        harm = f" Meanwhile, {others.bad} of {others.requests} other requests failed or were slow."
         found = _block_of(surge, find_block)
         block = found if isinstance(found, ClientBlock) else None
         details = _advice(surge, surges, server, "" if block else str(found))
+    summary, past = (
+        f"{source} {own.requests} of the {surge.total.requests} requests to {site or log.service} "
+        f"{period}.{harm}"
+        for period in recent_and_past(WINDOW_MS // 1_000)
+    )
     service = log.resolve(own.upstream).service or log.service
     return CheckFinding(
         check=SATURATION.id,
         severity=FindingSeverity.CRITICAL if surge.is_harmful else FindingSeverity.INFO,
         object=CheckedObject(surge.kind, surge.name),
         summary=summary,
+        past_summary=past,
         next_command=log.command,
         service=service,
         affected=() if service == log.service else (log.service,),
@@ -122,7 +123,17 @@ def _advice(surge: Surge, surges: Sequence[Surge], server: str, objection: str) 
     else:
         what = "everybody with this user agent"
         rule = blocking.agent_rule(server, agent) if agent else ""
-    return [f"{RULE_PREFIX}{what} in {server}: {rule}", *lines] if rule else lines
+    return [rule_detail(what, server, rule), *lines] if rule else lines
+
+
+def rule_detail(what: str, server: str, rule: str) -> str:
+    """Return the detail of a finding that gives the rule by which ``server`` rejects a flood."""
+    return f"{RULE_PREFIX}{what} in {server}: {rule}"
+
+
+def rules_in(details: Sequence[str]) -> list[str]:
+    """Return those of a finding's ``details`` that ``rule_detail`` has written."""
+    return [it for it in details if it.startswith(RULE_PREFIX)]
 
 
 def _context(surge: Surge, surges: Sequence[Surge]) -> list[str]:

@@ -7,7 +7,7 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.types import Action, InstanceId, RestartService, RollBack, ServiceName
 from engine.platforms.discovered import DiscoveredService
-from engine.remediation.resources.bindings import Binding, describe_action
+from engine.remediation.resources.bindings import Binding, supports
 from engine.remediation.resources.validation import read_resources
 
 __all__ = ["binding_of", "supported_actions", "with_resource_error"]
@@ -47,8 +47,4 @@ def supported_actions(resource: Mapping[str, str | int]) -> tuple[str, ...]:
     binding = binding_of(resource) if resource else None
     if binding is None:
         return ()
-    return tuple(
-        name
-        for name, action in _ACTIONS.items()
-        if not describe_action(binding, action).startswith("nothing")
-    )
+    return tuple(name for name, action in _ACTIONS.items() if supports(binding, action))

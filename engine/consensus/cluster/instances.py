@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.consensus.cluster.fleet_manifest import MAX_CACHED_MANIFESTS, Manifest, ServiceSpec
+from engine.core.text_forms import instance_label
 from engine.core.types import ServiceName
 
 SEVERAL_HOSTS_SINCE = (5, 3)
@@ -59,7 +60,7 @@ def label_of(fleet: Manifest, entry: str) -> str:
     if len(namesakes) < 2:
         return entry
     own = next(it for it in namesakes if it.name == entry)
-    return f"{_plain_name(own)} on {own.place or ENGINE_NODE}"
+    return instance_label(_plain_name(own), own.place or ENGINE_NODE)
 
 
 def entry_named(fleet: Manifest, name: str) -> ServiceSpec | None:

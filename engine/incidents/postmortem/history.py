@@ -56,7 +56,6 @@ from engine.summary.change_text import for_llm
 from engine.summary.formatting import broke, describe_alerts, logged_cause_id
 from engine.summary.model import OffLedgerDetails, SuspectedCause
 from engine.summary.outage_times import MeasuredFailures, as_displayed, clipped
-from engine.summary.phrases import UNNAMED_ALERT
 
 BEFORE_MS = 30_000
 AFTER_MS = 15_000
@@ -400,8 +399,8 @@ def _with_observed_details(row: PastIncident, beside: OffLedgerDetails | None) -
     if beside is None:
         return row
     over = bool(row.closed_ms)
-    if beside.alerts and row.title.startswith(UNNAMED_ALERT):
-        return replace(row, title=describe_alerts(beside.alerts, over=over))
+    if beside.alerts and row.is_unnamed_alert:
+        return replace(row, title=describe_alerts(beside.alerts, over=over), is_unnamed_alert=False)
     line, heard = next((it for it in beside.lines if it[0] in row.words), ("", ""))
     if not heard or (row.finding is not None and row.cause_status == CauseStatus.CONFIRMED):
         return row

@@ -13,7 +13,12 @@ from engine.incidents.views.operation_text import describe
 from engine.stream.findings import ShownFinding
 from engine.stream.past_incidents import PastIncident
 from engine.summary.builder import SummaryContext, build_summary
-from engine.summary.formatting import describe_actions, describe_problem, logged_cause_id
+from engine.summary.formatting import (
+    describe_actions,
+    describe_problem,
+    is_about_unnamed_alert,
+    logged_cause_id,
+)
 from engine.summary.names import shared_name
 
 MAX_WORDS = 32
@@ -54,6 +59,9 @@ def row_of(
     )
     templates = (it.template for suspect in suspects[:1] for it in suspect.evidence if it.template)
     spec = council.manifest.spec(best.service) if council and best else None
+    fixes = [it for it in account.deeds if not it.is_coincident]
+    fixed = [it.service for it in fixes]
+    fixed += [shared_name(council.manifest, it) for it in fixed] if council else ()
     return PastIncident(
         shared_name=shared_name(council.manifest, spec.name) if council and spec else "",
         node=spec.place if spec else "",
@@ -67,6 +75,9 @@ def row_of(
         kind=best.kind if best is not None else "",
         services=tuple(dict.fromkeys(services)),
         repair=describe_actions(account),
+        fix_kinds=tuple(dict.fromkeys(it.kind for it in fixes if it.kind)),
+        fixed_services=tuple(dict.fromkeys(filter(None, fixed))),
+        is_unnamed_alert=is_about_unnamed_alert(account),
         words=tuple(dict.fromkeys(filter(None, (account.declared_title, *said, *templates))))[
             :MAX_WORDS
         ],

@@ -28,7 +28,7 @@ from engine.incidents.proposals.protocol import (
     rationale_digest,
 )
 from engine.remediation.actuator.freeze_socket import send_freeze_command
-from engine.remediation.actuator.socket_reply import format_refusal, parse_reply
+from engine.remediation.actuator.socket_reply import parse_reply, refusal_reason
 from engine.stream.commands import Operator
 
 __all__ = [
@@ -129,7 +129,7 @@ class _Connection:
         except (OSError, TimeoutError):
             raise ProposalRefusedError("the engine does not respond; check that it runs") from None
         if reply.refused:
-            raise ProposalRefusedError(reply.words.removeprefix(format_refusal("")))
+            raise ProposalRefusedError(refusal_reason(reply.words))
         try:
             return msgspec.json.decode(reply.words, type=kind)
         except msgspec.DecodeError as error:

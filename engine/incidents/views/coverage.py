@@ -15,7 +15,7 @@ from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.legacy_text import limitation_in
 from engine.core.limitation import Limitation
 from engine.core.types import InstanceId, RestartService, ServiceName
-from engine.remediation.resources.bindings import Binding, describe_action
+from engine.remediation.resources.bindings import Binding, supports
 from engine.stream.labels import source_label
 from engine.stream.state import CHECK_SOURCE_PREFIX, DropReason, Health, ServiceRow, SourceRow
 from engine.telemetry.shedding import OVERLOAD_MESSAGE
@@ -211,8 +211,7 @@ def _restart_tool(binding: Binding) -> str:
     Return an empty string if the service is only monitored.
     """
     restart = RestartService(ServiceName(""), InstanceId(0, 0, ""))
-    is_watched_only = describe_action(binding, restart).startswith("nothing")
-    return "" if is_watched_only else str(binding.__struct_config__.tag)
+    return str(binding.__struct_config__.tag) if supports(binding, restart) else ""
 
 
 def _has_gone_blind(window: SlidingWindow, now_ms: int) -> bool:

@@ -253,7 +253,7 @@ def _why_idle(name: str, window: SlidingWindow, now_ms: int) -> str:
     for it in current_findings(window, ServiceName(name), now_ms):
         if it.meaning.keeps_from_work and not it.serves:
             is_own = it.thing.endswith(f" {name}")
-            return it.in_words.removeprefix(f"{it.thing} ") if is_own else it.in_words
+            return replace(it, thing="").in_words.lstrip() if is_own else it.in_words
     return ""
 
 

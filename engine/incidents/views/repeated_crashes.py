@@ -13,6 +13,7 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.exit_codes import signal_text
 from engine.diagnosis.scope import causes_of
 from engine.incidents.views.warnings import MAX_WARNINGS
 from engine.notify.engine_status import ActiveWarning
@@ -36,7 +37,9 @@ DETECTION_MS = 30_000
 """A restart belongs to an incident that opens within this time after it."""
 MAX_RESTARTS = 1_000
 """Maximum number of remembered restarts of one service."""
-_SIGNAL_NAMES = {f"signal {it.value}": f"signal {it.value} ({it.name})" for it in signal.Signals}
+_SIGNAL_NAMES = {
+    signal_text(it.value): f"{signal_text(it.value)} ({it.name})" for it in signal.Signals
+}
 
 
 class _Restart(msgspec.Struct):

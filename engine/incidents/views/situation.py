@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from engine.checks.traffic.saturation import RULE_PREFIX, SATURATION
+from engine.checks.traffic.saturation import SATURATION, rules_in
 from engine.consensus.cluster.approval_reasons import FAULT_RETURNED, describe_approval_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
@@ -72,6 +72,7 @@ from engine.summary.formatting import (
     headline,
     logged_cause_id,
     name_sites,
+    short_headline,
     symptom_texts,
 )
 from engine.summary.impact import ImpactTracker
@@ -305,6 +306,7 @@ def _build_failure(
         key=incident.key,
         subject=incident.subject,
         title=headline(account) + more,
+        short_title=short_headline(account),
         stage=stage,
         facts=tuple(facts),
         since_ms=account.since_ms,
@@ -454,7 +456,7 @@ def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
     if hops := failing_hop(account):
         yield NotificationField(FieldLabel.REQUEST_PATH, "\n".join(hops))
     details = cause.details if cause is not None and cause.check == SATURATION.id else ()
-    yield from (NotificationField("Rule", it) for it in details if it.startswith(RULE_PREFIX))
+    yield from (NotificationField("Rule", it) for it in rules_in(details))
     if command := next_command(account):
         yield NotificationField(FieldLabel.NEXT_COMMAND, command)
 

@@ -52,6 +52,7 @@ from engine.incidents.views.later_text import external_author
 from engine.incidents.views.operation_text import describe
 from engine.incidents.views.timeline_fields import convicted_by, outcome_of, subjects_of, title_of
 from engine.remediation.resources.bindings import Binding
+from engine.stream.listed_operations import ListedOperation
 from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
 from engine.summary.names import labelled_operation
@@ -528,10 +529,11 @@ def _sequence_number_of(event: LaneEvent) -> int:
 
 def _operations(happenings: Sequence[StateEvent]) -> tuple[str, ...]:
     named = [
-        f"{happening.author}: {happening.operation.__struct_config__.tag}"
-        + (" (ignored)" if happening.kind == "ignored" else "")
-        for happening in happenings
-        if happening.operation is not None
+        ListedOperation(
+            it.author, str(it.operation.__struct_config__.tag), it.kind == "ignored"
+        ).text
+        for it in happenings
+        if it.operation is not None
     ]
     if len(named) > MAX_OPERATIONS:
         return (*named[:MAX_OPERATIONS], f"council: {len(named) - MAX_OPERATIONS} more")

@@ -7,7 +7,7 @@ import msgspec
 
 from engine.changes.host.launch import HostService
 from engine.core.types import Action, RestartService
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.base_binding import OrchestratorBinding, no_line
 from engine.platforms.custom_parameters import Argv, Seconds, check_commands
 
 __all__ = ["RELEASE_PLACEHOLDER", "CommandBinding", "CommandTimeouts"]
@@ -92,7 +92,11 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
         """Return the count, unless the status command's output identifies the process."""
         return ("" if is_named else str(count),)
 
+    def why_unsupported(self, action: Action) -> str:
+        """Return why ``action`` cannot run, or an empty string if it can."""
+        return "" if self.argv_for(action) else "no roll_back command is set"
+
     def line_for(self, action: Action) -> str:
         """Return the user-defined command for ``action`` as a shell line."""
         argv = self.argv_for(action)
-        return shlex.join(argv) if argv else "nothing: no roll_back command is set"
+        return shlex.join(argv) if argv else no_line(self.why_unsupported(action))

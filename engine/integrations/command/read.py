@@ -1,6 +1,7 @@
 """Reading of a service's state with the user's status command."""
 
 from engine.integrations.command.binding import CommandBinding
+from engine.platforms.command_safety import UnsafeCommandError
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.platforms.status_parsing import pid_in, state_from_command
 from engine.platforms.user_commands import CommandTimeoutError, capture_output, process_start_time
@@ -16,8 +17,9 @@ async def look(binding: CommandBinding) -> ObservedState:
         code, output = await capture_output(binding.status, binding.limits.status)
     except CommandTimeoutError as error:
         raise StateUnavailableError(str(error), f"time {' '.join(binding.status)}") from None
+    except UnsafeCommandError as error:
+        raise StateUnavailableError(error.problem, error.fix) from None
     except OSError as error:
-        why, _, mend = str(error).partition("; run: ")
-        raise StateUnavailableError(why, mend) from None
+        raise StateUnavailableError(str(error)) from None
     pid = pid_in(output)
     return state_from_command(code, output, {pid: process_start_time(pid)} if pid else {})

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService, SetParameter
-from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding
+from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, no_line
 from engine.platforms.names import MaxReplicas, check_name
 
 __all__ = ["Compose", "Docker"]
@@ -53,11 +53,17 @@ class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="do
         """The command for the end of the container's log."""
         return shlex.join(("docker", "logs", f"--tail={RECENT_LOG_LINES}", self.container))
 
+    def why_unsupported(self, action: Action) -> str:
+        """Return why ``action`` cannot run, or an empty string if it can."""
+        if isinstance(action, RestartService):
+            return ""
+        return 'a plain Docker container cannot be rolled back; use type = "compose"'
+
     def line_for(self, action: Action) -> str:
         """Return the ``docker`` command for ``action``."""
-        if isinstance(action, RestartService):
-            return f"docker restart {self.container}"
-        return 'nothing: a plain Docker container cannot be rolled back; use type = "compose"'
+        if reason := self.why_unsupported(action):
+            return no_line(reason)
+        return f"docker restart {self.container}"
 
 
 class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="compose"):

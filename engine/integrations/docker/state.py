@@ -8,7 +8,7 @@ from itertools import takewhile
 
 import msgspec
 
-from engine.core.exit_codes import OUT_OF_MEMORY, describe_exit_code
+from engine.core.exit_codes import OOM_KILL, OUT_OF_MEMORY, describe_exit_code
 from engine.core.io.bounded_json import gc_paused
 from engine.core.lifecycle import ActionHold, OrchestratorPhase, Who
 from engine.integrations.docker.binding import Compose, Docker
@@ -99,7 +99,7 @@ class DockerContainerState(msgspec.Struct, frozen=True, rename="pascal"):
         # Docker sets OOMKilled for any process in the container. Only this exit code means the main
         # one.
         if self.oom_killed and self.exit_code == OUT_OF_MEMORY:
-            return "out of memory"
+            return OOM_KILL
         return self.error[:80] or describe_exit_code(self.exit_code)
 
 
@@ -313,7 +313,7 @@ def parse_exit_events(events: str) -> ContainerExit:
                 code = event.actor.attributes.get("exitCode", "")
                 how = describe_exit_code(int(code)) if code.isdigit() else ""
                 if out_of_memory and code == str(OUT_OF_MEMORY):
-                    how = "out of memory"
+                    how = OOM_KILL
                 end = ContainerExit(how, by_hand=False)
                 out_of_memory = False
             case "died":

@@ -7,7 +7,7 @@ from typing import ClassVar, Literal
 
 from engine.changes.model import Change
 from engine.core.types import Action, ChangeKind, RestartService, SetParameter
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.base_binding import OrchestratorBinding, no_line
 from engine.platforms.names import MaxReplicas, check_name
 
 __all__ = ["Kubernetes"]
@@ -106,14 +106,20 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
         """The maximum number of pods."""
         return self.most_replicas
 
+    def why_unsupported(self, action: Action) -> str:
+        """Return why ``action`` cannot run, or an empty string if it can."""
+        if self.is_job:
+            return f"{self.workload} is a job that runs to completion"
+        if self.kind == "Rollout":
+            return f"Argo Rollouts controls the pods of {self.workload}"
+        if self.is_left_alone:
+            return f"{self.workload} replaces its pods only when you delete them"
+        return ""
+
     def line_for(self, action: Action) -> str:
         """Return the ``kubectl rollout`` command for ``action``."""
-        if self.is_job:
-            return f"nothing: {self.workload} is a job that runs to completion"
-        if self.kind == "Rollout":
-            return f"nothing: Argo Rollouts controls the pods of {self.workload}"
-        if self.is_left_alone:
-            return f"nothing: {self.workload} replaces its pods only when you delete them"
+        if reason := self.why_unsupported(action):
+            return no_line(reason)
         if isinstance(action, RestartService):
             return shlex.join((*self.kubectl, "rollout", "restart", self.workload))
         # Users paste this line, so the explanation is a shell comment.

@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from engine.changes.host.launch import HostService
 from engine.core.types import Action, RestartService
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.base_binding import OrchestratorBinding, no_line
 from engine.platforms.names import USER_NAME, check_name
 
 
@@ -49,6 +49,10 @@ class Pm2(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="pm2
         """Describe the application for the observers of changes."""
         return HostService(owner=self.user, files=files)
 
+    def why_unsupported(self, action: Action) -> str:
+        """Return why ``action`` cannot run, or an empty string if it can."""
+        return "" if isinstance(action, RestartService) else "PM2 does not support rollbacks"
+
     def line_for(self, action: Action) -> str:
         """Return the command that has the same effect as the request to the daemon."""
         if isinstance(action, RestartService) and self.namespace:
@@ -56,7 +60,7 @@ class Pm2(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="pm2
             return f"PM2 restarts {self.app} in the namespace {self.namespace}"
         if isinstance(action, RestartService):
             return pm2_line(self.user, self.home, "restart", self.app)
-        return "nothing: PM2 does not support rollbacks"
+        return no_line(self.why_unsupported(action))
 
 
 def pm2_line(user: str, home: str, *words: str) -> str:

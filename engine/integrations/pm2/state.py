@@ -11,6 +11,7 @@ from engine.consensus.cluster.findings import (
     OrchestratorFinding,
     OrchestratorFindingKind,
 )
+from engine.core.exit_codes import code_text, signal_text, with_error_state
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase, Who
 from engine.platforms.observed_state import ObservedState
 
@@ -106,8 +107,8 @@ def exit_of(instance: Pm2Instance, daemon_log: str) -> str:
     name = "".join(re.findall(pattern, daemon_log)[-1:])
     # The log has SIGINT for every exit without a signal.
     if not instance.env.exit_code and name != "SIGINT" and name in signal.Signals.__members__:
-        return f"signal {signal.Signals[name].value}"
-    return f"code {instance.env.exit_code or 0}"
+        return signal_text(signal.Signals[name].value)
+    return code_text(instance.env.exit_code or 0)
 
 
 def application_state(
@@ -132,7 +133,7 @@ def application_state(
     if first.is_running:
         return _running(seen, ordered)
     if first.is_errored:
-        return msgspec.structs.replace(seen, exit=f"{ended}, errored in PM2")
+        return msgspec.structs.replace(seen, exit=with_error_state(ended, "PM2"))
     if first.pid or (first.env.status == "waiting restart" and not first.env.runs_once):
         return msgspec.structs.replace(seen, exit=ended, phase=OrchestratorPhase.RETRYING)
     if first.env.runs_once:

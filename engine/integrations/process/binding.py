@@ -5,7 +5,7 @@ from typing import Annotated, ClassVar
 import msgspec
 
 from engine.core.types import Action
-from engine.platforms.base_binding import MONITORED_ONLY, OrchestratorBinding
+from engine.platforms.base_binding import MONITORED_ONLY, OrchestratorBinding, no_line
 
 
 class UnmanagedProcess(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="process"):
@@ -39,6 +39,10 @@ class UnmanagedProcess(OrchestratorBinding, frozen=True, forbid_unknown_fields=T
         """All such processes are looked up together."""
         return "process"
 
+    def why_unsupported(self, action: Action) -> str:
+        """Return why ``action`` cannot run, or an empty string if it can."""
+        return MONITORED_ONLY
+
     def line_for(self, action: Action) -> str:
         """Return the reason why there is no command."""
-        return f"nothing: {MONITORED_ONLY}"
+        return no_line(self.why_unsupported(action))

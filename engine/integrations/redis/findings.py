@@ -20,6 +20,7 @@ WINDOW_MS = 60_000
 """The period over which counters are compared."""
 MAX_READINGS = 64
 HIGH_SHARE = 0.9
+_LAST_MINUTE = ("in the last minute", "within one minute")
 MIN_EVICTIONS = 1_000
 NOTABLE_COMMAND_MS = 100
 BLOCKED_MS = 10_000
@@ -174,12 +175,17 @@ def _eviction_findings(store: Store, info: RedisInfo, evicted: int) -> list[Chec
     if not evicted:
         return []
     is_thrashing = evicted > max(MIN_EVICTIONS, info.key_count())
+    summary, past = (
+        f"{store.service} evicted {counted(evicted, 'key')} {period} and holds "
+        f"{info.key_count():,} in its maxmemory of {size(info.number('maxmemory'))}."
+        for period in _LAST_MINUTE
+    )
     return [
         store.finding(
             EVICTIONS,
             FindingSeverity.WARNING if is_thrashing else FindingSeverity.INFO,
-            f"{store.service} evicted {counted(evicted, 'key')} in the last minute and holds "
-            f"{info.key_count():,} in its maxmemory of {size(info.number('maxmemory'))}.",
+            summary,
+            past_summary=past,
             command=store.command("info", "stats"),
             value=evicted,
         )
@@ -230,12 +236,17 @@ def _slow_command_findings(store: Store, commands: Sequence[SlowCommand]) -> lis
     if slowest is None or slowest.duration_ms < NOTABLE_COMMAND_MS:
         return []
     total_ms = sum(it.duration_ms for it in recent)
+    summary, past = (
+        f"Slow commands blocked {store.service} for {duration(total_ms)} {period}. "
+        f"The slowest was {slowest.name} with {duration(slowest.duration_ms)}."
+        for period in _LAST_MINUTE
+    )
     return [
         store.finding(
             SLOW_COMMANDS,
             FindingSeverity.WARNING if total_ms >= BLOCKED_MS else FindingSeverity.INFO,
-            f"Slow commands blocked {store.service} for {duration(total_ms)} in the last minute. "
-            f"The slowest was {slowest.name} with {duration(slowest.duration_ms)}.",
+            summary,
+            past_summary=past,
             about=CheckedObject("command", slowest.name),
             command=store.command("slowlog", "get", "10"),
             value=total_ms,

@@ -7,7 +7,7 @@ from typing import ClassVar
 from engine.changes.host.launch import HostService
 from engine.changes.model import Change
 from engine.core.types import Action, RestartService
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.base_binding import OrchestratorBinding, no_line
 
 __all__ = ["Supervisord"]
 
@@ -90,6 +90,11 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
             return f"supervisord rereads the definition of {self.program} and restarts it"
         return super().activation_line(parts, has_definition=has_definition)
 
+    def why_unsupported(self, action: Action) -> str:
+        """Return why ``action`` cannot run, or an empty string if it can."""
+        is_possible = isinstance(action, RestartService) or self.release_link
+        return "" if is_possible else "supervisord does not support rollbacks"
+
     def line_for(self, action: Action) -> str:
         """Return a description of ``action`` for display.
 
@@ -100,4 +105,4 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
         if self.release_link:
             moved = f"{self.release_link} is pointed to {action.to_release}"
             return f"{moved}, and supervisord restarts {self.program}"
-        return "nothing: supervisord does not support rollbacks"
+        return no_line(self.why_unsupported(action))

@@ -4,6 +4,8 @@ import re
 import signal
 from collections.abc import Mapping
 
+from engine.core import exit_codes
+from engine.core.exit_codes import TOO_QUICK, code_text, signal_text
 from engine.core.lifecycle import OrchestratorPhase, Who
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 
@@ -14,7 +16,7 @@ _PHASES = {
     "STOPPING": OrchestratorPhase.STOPPING,
     "BACKOFF": OrchestratorPhase.RETRYING,
 }
-UNKNOWN_SIGNAL = "signal"
+UNKNOWN_SIGNAL = exit_codes.UNKNOWN_SIGNAL
 _EXIT_LOG_LINE = re.compile(r" (stopped|exited|gave up): (\S+)(?: \((.*)\))?")
 """Matches an exit in supervisord's log. After "gave up", any new start must be manual."""
 
@@ -81,22 +83,22 @@ def _normalize_exit(ended: str) -> str:
     if found is None:
         return ""
     if found[1]:
-        return f"code {found[1]}"
+        return code_text(int(found[1]))
     number = getattr(signal, found[2], None)
-    return f"signal {int(number)}" if number is not None else UNKNOWN_SIGNAL
+    return signal_text(int(number)) if number is not None else UNKNOWN_SIGNAL
 
 
 def _describe_exit(info: Mapping[str, object]) -> str:
     """Return how the last process exited. supervisord 4 reports -1 for every signal."""
     status, why = _int(info, "exitstatus"), str(info.get("spawnerr") or "")
     if status < -1:
-        return f"signal {-status}"
+        return signal_text(-status)
     if status == -1:
         return UNKNOWN_SIGNAL
     if why and not status:
         # supervisord keeps no exit status for a process that exited too quickly.
-        return "exited too quickly" if why.startswith("Exited too quickly") else "could not start"
-    return f"code {status}"
+        return TOO_QUICK if why.startswith("Exited too quickly") else "could not start"
+    return code_text(status)
 
 
 def _int(info: Mapping[str, object], field: str) -> int:

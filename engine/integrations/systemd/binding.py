@@ -9,7 +9,7 @@ from engine.changes.host.launch import HostService
 from engine.changes.model import Change
 from engine.core.types import Action, RestartService
 from engine.integrations.systemd.logs import recent_journal_line
-from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, fields_of
+from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, fields_of, no_line
 from engine.platforms.names import USER_NAME, check_name
 
 __all__ = ["Systemd"]
@@ -123,14 +123,19 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
         reread = shlex.join((*self.systemctl, "daemon-reload"))
         return f"{reread}; {line}" if has_definition else line
 
+    def why_unsupported(self, action: Action) -> str:
+        """Return why ``action`` cannot run, or an empty string if it can."""
+        is_possible = isinstance(action, RestartService) or self.release_link
+        return "" if is_possible else "no release_link is set"
+
     def line_for(self, action: Action) -> str:
         """Return the shell commands for ``action``."""
         steps = ((*self.systemctl, verb, self.unit) for verb in ("reset-failed", "restart"))
         restart = "; ".join(shlex.join(step) for step in steps)
         if isinstance(action, RestartService):
             return restart
-        if not self.release_link:
-            return "nothing: no release_link is set"
+        if reason := self.why_unsupported(action):
+            return no_line(reason)
         place = shlex.quote(self.release_link)
         target = f'"$(dirname "$(readlink {place})")"/{shlex.quote(action.to_release)}'
         return f"ln -sfn {target} {place}; {restart}"

@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping
 
 import msgspec
 
+from engine.core.exit_codes import OOM_KILL, TOO_OFTEN
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND, OrchestratorPhase
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 
@@ -49,7 +50,7 @@ _ON_DEMAND = (".socket", ".path")
 """Suffixes of the units that start a service when there is work for it."""
 _BEFORE_MAIN = {"condition", "start-pre", "start", "start-post"}
 """Sub-states of a start in which a unit may have no main process yet."""
-_GAVE_UP = {"start-limit-hit": "started too often, so systemd gave up"}
+_GAVE_UP = {"start-limit-hit": f"{TOO_OFTEN}, so systemd gave up"}
 
 
 def units_in(shown: str) -> list[dict[str, str]]:
@@ -200,9 +201,9 @@ def _entries(journal: str) -> list[dict[str, object]]:
 def _exit(shown: Mapping[str, str]) -> str:
     result, how = shown.get("Result", ""), _CODES.get(shown.get("ExecMainCode", ""))
     if result == "oom-kill":
-        return "out of memory"
+        return OOM_KILL
     ended = f"{how} {shown.get('ExecMainStatus')}" if how else ""
-    if result == "exit-code" and ended == "code 0":
+    if result == "exit-code" and ended == CLEAN_EXIT:
         return "a failed command of its unit"  # For example, that of ExecStartPost.
     more = _GAVE_UP.get(result, "" if ended or result == "success" else result)
     return ", ".join(it for it in (ended, more) if it) or "stopped"

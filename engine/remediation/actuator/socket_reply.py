@@ -6,7 +6,7 @@ word, so it must not change. Only this module parses it.
 
 from typing import NamedTuple
 
-__all__ = ["SocketReply", "format_refusal", "parse_reply"]
+__all__ = ["SocketReply", "format_refusal", "parse_reply", "refusal_reason"]
 
 _REFUSED = "refused"
 
@@ -22,6 +22,11 @@ class SocketReply(NamedTuple):
 def format_refusal(why: str) -> str:
     """Return a reply line that refuses a request and gives the reason."""
     return f"{_REFUSED}: {why}"
+
+
+def refusal_reason(line: str) -> str:
+    """Return the reason of a line from ``format_refusal``, and any other line as it is."""
+    return line.removeprefix(format_refusal(""))
 
 
 def parse_reply(line: str) -> SocketReply:

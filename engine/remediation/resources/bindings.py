@@ -69,6 +69,14 @@ def describe_action(binding: Binding, action: Action) -> str:
     return _release_on_aws(binding, action.to_release)
 
 
+def supports(binding: Binding, action: Action) -> bool:
+    """Check whether ``action`` can run for ``binding``."""
+    if isinstance(binding, LocalBinding):
+        return not binding.why_unsupported(action)
+    unable = aws.LambdaAlias if isinstance(action, RestartService) else aws.SsmDocument
+    return not isinstance(binding, unable)
+
+
 def scalable_binding(binding: LocalBinding) -> LocalBinding | None:
     """Return ``binding`` if its service may be scaled under overload, else None."""
     return binding if binding.most_runs else None

@@ -9,6 +9,7 @@ Kubernetes to five.
 import msgspec
 from msgspec.structs import replace
 
+from engine.core.exit_codes import with_restarts
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase, Who
 from engine.platforms.observed_state import ObservedState
 
@@ -61,7 +62,7 @@ def track_crash_loop(
         run=tries.first.run,
         pid=tries.first.pid,
         started_ms=tries.first.started_ms,
-        exit=f"{how}, restarted {seen.restarts} times",
+        exit=with_restarts(how, seen.restarts),
         # While a retry is running or has just exited, another one is still to come.
         phase=OrchestratorPhase.RETRYING
         if seen.alive or now_ms - seen.ended_ms <= RESTART_DECISION_MS

@@ -21,6 +21,7 @@ from engine.core.io.toml_files import toml_text
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Signer
 from engine.core.types import AuthorId
+from engine.remediation.actuator.socket_reply import refusal_reason
 from engine.server.external_monitor.standby_settings import StandbySettings
 from engine.server.nodes.join_protocol import (
     ABOUT,
@@ -190,7 +191,7 @@ class NodeCredentials:
 
         reply = await afar.say(make)
         if not reply.accepted:
-            raise Malformed(reply.reason.removeprefix("refused: "))
+            raise Malformed(refusal_reason(reply.reason))
         try:
             return msgspec.json.decode(reply.reason, type=NodeResponse)
         except msgspec.DecodeError as error:
@@ -219,7 +220,7 @@ class NodeCredentials:
         command = SignedCommand(secrets.token_hex(8), signed, about=ABOUT)
         reply = await RemoteEngine(self.known, self.signer).say(lambda: command)
         if not reply.accepted:
-            raise Malformed(reply.reason.removeprefix("refused: "))
+            raise Malformed(refusal_reason(reply.reason))
         try:
             return msgspec.json.decode(reply.reason, type=StandbySettings)
         except msgspec.DecodeError:

@@ -19,6 +19,7 @@ from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
 from engine.core.interfaces import Bus
 from engine.core.paths import DataPaths
+from engine.core.rejections import Rejection
 from engine.core.signing import Domain, Verifier
 from engine.core.types import (
     AttemptApproved,
@@ -144,7 +145,7 @@ class OperatorCommandRouter:
         if key is None or not self._verifier.verify(
             key, Domain.SUBMISSION, signed.payload, signed.signature
         ):
-            return CommandReply(command.id, accepted=False, reason="not signed by an operator")
+            return CommandReply(command.id, accepted=False, reason=Rejection.UNSIGNED.value)
         if why := self._why_no_guest(submission):
             return CommandReply(command.id, accepted=False, reason=why)
         if not _matches_shown_plan(command, submission):
@@ -238,7 +239,7 @@ class OperatorCommandRouter:
         # Nodes must not be able to crowd out the operators' commands.
         kind = author_kind_of(submission.author, self._replay.council.genesis)
         if len(self._relays) >= (MAX_RELAYS // 2 if kind is AuthorKind.HANDS else MAX_RELAYS):
-            return "too many commands are pending"
+            return f"{Rejection.BUSY} commands are pending"
         now_ms = self._clock.monotonic_ns() // 1_000_000
         if why := self._limiter.admit(submission, self._replay.council, now_ms):
             return why

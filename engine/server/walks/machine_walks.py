@@ -19,6 +19,7 @@ from engine.checks.traffic.request_samples import LoggedRequest
 from engine.checks.traffic.routes import without_site
 from engine.config.services import internal_name
 from engine.core.codec import Malformed
+from engine.core.lifecycle import CLEAN_EXIT
 from engine.host import clock
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap
@@ -203,7 +204,7 @@ def _has_failed(service: WalkedService, *, has_proxy: bool) -> bool:
         return False
     if service.was_stopped:
         return program_named(service.name) is not None and not has_proxy
-    return service.exit not in ("", "code 0")
+    return service.exit not in ("", CLEAN_EXIT)
 
 
 def _served(result: ProbeResult | None) -> ProbeResult | None:

@@ -255,7 +255,7 @@ async def test_the_actuator_controls_a_service_through_the_executor_example(
     program: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # The owner and the mode of the interpreter's file depend on the test machine.
-    monkeypatch.setattr(user_commands, "objection_to", lambda _: "")
+    monkeypatch.setattr(user_commands, "safety_error", lambda _: None)
     script = [sys.executable, str(program / "executor.py")]
     table = SETTINGS["resources"]["legacy"]
     commands = {name: script + table[name][2:] for name in ("status", "restart", "roll_back")}

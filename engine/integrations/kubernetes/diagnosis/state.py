@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from engine.core.exit_codes import describe_exit_code
+from engine.core.exit_codes import OOM_KILL, describe_exit_code
 
 REVISION = "deployment.kubernetes.io/revision"
 """The revision annotation. Only a release, a rollback or a restart increases it."""
@@ -132,7 +132,7 @@ class Terminated(msgspec.Struct, frozen=True, rename="camel"):
     @property
     def how(self) -> str:
         """A short description of the exit."""
-        return "out of memory" if self.reason == "OOMKilled" else describe_exit_code(self.exit_code)
+        return OOM_KILL if self.reason == "OOMKilled" else describe_exit_code(self.exit_code)
 
 
 class ContainerState(msgspec.Struct, frozen=True):

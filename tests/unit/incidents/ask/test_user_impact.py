@@ -136,8 +136,13 @@ def test_the_first_words_say_which_incident_is_meant(
 
 def test_a_question_about_a_restart_selects_the_incident_with_that_restart() -> None:
     rows = [
-        replace(row(1, "gateway", 0, 30), repair="restarted gateway"),
-        replace(row(2, "payments", 60, 90), services=("gateway",), repair="restarted payments"),
+        replace(row(1, "gateway", 0, 30), repair="restarted gateway", fixed_services=("gateway",)),
+        replace(
+            row(2, "payments", 60, 90),
+            services=("gateway",),
+            repair="restarted payments",
+            fixed_services=("payments",),
+        ),
         row(3, "gateway", 120, 150),
     ]
 

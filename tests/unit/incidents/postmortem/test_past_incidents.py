@@ -42,6 +42,7 @@ def test_incidents_are_listed_with_what_was_wrong_and_what_helped(tmp_path: Path
 
     assert (first.key, first.title, first.status) == (CHECKOUT, "payments crashed", "recovered")
     assert (first.service, first.kind, first.repair) == ("payments", "crash", "restarted payments")
+    assert (first.fix_kinds, first.fixed_services) == (("restart-service",), ("payments",))
     assert first.opened_ms == past.postmortem(CHECKOUT).began_ms == BEGAN_MS
     assert first.closed_ms == BEGAN_MS + 1_000 * (len(harness.log) - 6)
     assert (second.key, second.status, second.repair) == ("shop/catalog#2", "subsided", "")

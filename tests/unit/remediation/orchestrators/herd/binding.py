@@ -4,7 +4,7 @@ import shlex
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.platforms.base_binding import OrchestratorBinding, no_line
 
 __all__ = ["Herd"]
 
@@ -29,8 +29,12 @@ class Herd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="he
         """Return the ``herd`` command line with ``words`` as its arguments."""
         return ("herd", "--home", self.home, *words)
 
+    def why_unsupported(self, action: Action) -> str:
+        """Return why ``action`` cannot run, or an empty string if it can."""
+        return "" if isinstance(action, RestartService) else "herd knows no releases"
+
     def line_for(self, action: Action) -> str:
         """Return the ``herd`` command for ``action``, for display."""
         if isinstance(action, RestartService):
             return shlex.join(self.argv("restart", self.service))
-        return "nothing: herd knows no releases"
+        return no_line(self.why_unsupported(action))
