@@ -1,7 +1,7 @@
 """The reasons for a rejected command to which a client reacts. No I/O.
 
-A reply has only a sentence, and may come from another release. The sender therefore builds that
-sentence around one of these phrases, whose wording must never change.
+A reply has only a sentence, and may come from another release. Each sentence therefore
+contains one of these phrases, whose wording must never change.
 """
 
 from enum import StrEnum

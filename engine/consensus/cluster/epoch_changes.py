@@ -40,7 +40,6 @@ from engine.consensus.cluster.watched_workloads import (
 )
 from engine.core.codec import Malformed, encode
 from engine.core.installation import COMMAND
-from engine.core.rejections import Rejection
 from engine.core.signing import Domain
 from engine.core.types import (
     MAX_TEXT,
@@ -145,9 +144,9 @@ class EpochChanges(PendingEpoch):
     def objection(self, number: int, author: AuthorId, epoch: int, change: Change) -> str:
         """Return why this configuration change would be rejected, or an empty string if it is valid."""
         if not self._may_order(author, change):
-            return f"the signer is {Rejection.UNAUTHORIZED} to make this change"
+            return "the signer is not authorized to make this change"
         if epoch != self.constitution.epoch:
-            return f"the change was signed for the configuration {Rejection.WRONG_EPOCH}"
+            return "the change was signed for the configuration of another cluster or epoch"
         if not self.catalogue.allows(type(change)) and not isinstance(change, CatalogueUpgraded):
             return self._too_new
         objection = self._objection_to(author, change)
@@ -158,11 +157,13 @@ class EpochChanges(PendingEpoch):
             return f"a new epoch is about to begin; {RETRY_HINT} in the new epoch"
         joins = sum(isinstance(it, NodeJoined) for it in self.orders)
         if isinstance(change, NodeJoined):
-            return f"{MAX_JOINS} nodes already {Rejection.EPOCH_FULL}" if joins >= MAX_JOINS else ""
+            return (
+                f"{MAX_JOINS} nodes already wait for the next epoch" if joins >= MAX_JOINS else ""
+            )
         if isinstance(change, ServiceDiscovered | InvitationExpired) or self._has_own_limit(change):
             return ""
         if sum(not self._has_own_limit(it) for it in self.orders) - joins >= MAX_CHANGES:
-            return f"{MAX_CHANGES} changes already {Rejection.EPOCH_FULL}"
+            return f"{MAX_CHANGES} changes already wait for the next epoch"
         return ""
 
     def _has_own_limit(self, change: OperatorChange) -> bool:
@@ -252,7 +253,7 @@ class EpochChanges(PendingEpoch):
             return "the key is not an Ed25519 key, or was used before"
         body = encode(KeyClaim(now.cluster, now.epoch, AgentId(name), public_key))
         if not self.verifier.verify(public_key, Domain.CLAIM, body, claimed):
-            return f"the sender did not prove to {Rejection.UNPROVEN_KEY}"
+            return "the sender did not prove to hold this key"
         return ""
 
     def _objection_to_rules(self, change: PolicyChanged) -> str:
@@ -301,7 +302,7 @@ class EpochChanges(PendingEpoch):
         if change.name == author:
             return "you cannot revoke your own key, because at least one admin must remain"
         if change.name not in {*self.operators, *self.due.keys}:
-            return Rejection.UNKNOWN_OPERATOR.value
+            return "no such operator"
         return ""
 
     def _objection_to_sighting(self, author: AuthorId, change: ServiceDiscovered) -> str:
@@ -338,7 +339,7 @@ class EpochChanges(PendingEpoch):
         if change in self.ordered:
             return "this report already waits for the next epoch"
         if sum(isinstance(it, WorkloadsChanged) for it in self.ordered) >= MAX_REPORTS:
-            return f"{MAX_REPORTS} reports of workloads already {Rejection.EPOCH_FULL}"
+            return f"{MAX_REPORTS} reports of workloads already wait for the next epoch"
         return objection_to_report(change, self.ordered_so_far.workloads)
 
     def _has_newer_fields(self, fleet: Manifest) -> bool:
@@ -451,7 +452,7 @@ class EpochChanges(PendingEpoch):
             return f"the limit of {MAX_DEVICES} devices is reached; revoke one first"
         enrolled = (it for it in self.ordered if isinstance(it, DeviceEnrolled))
         if sum(KeyIssuer(it.name, author) in self.ordered for it in enrolled) >= MAX_DEVICES:
-            return f"{MAX_DEVICES} devices already {Rejection.EPOCH_FULL}; {RETRY_HINT} then"
+            return f"{MAX_DEVICES} devices already wait for the next epoch; {RETRY_HINT} then"
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 
     def _objection_to_client(self, change: ClientAuthorized) -> str:

@@ -17,7 +17,6 @@ from engine.consensus.cluster.fleet_manifest import (
     validate_fleet,
 )
 from engine.core.codec import Malformed, decode, encode
-from engine.core.rejections import Rejection
 
 MAX_EDITS = 1_024
 """A fleet has at most 512 services."""
@@ -169,8 +168,7 @@ def _compare_and_swap(edit: Edit, stands: Any) -> Any:  # noqa: ANN401 -- any va
     if _bytes_of(stands) != edit.old:
         now = "nothing" if stands is None else msgspec.json.encode(stands).decode()[:80]
         raise Malformed(
-            f"{_edit_path(edit)} was changed by another command and is {now} "
-            f"{Rejection.EDIT_CONFLICT}; check "
+            f"{_edit_path(edit)} was changed by another command and is {now} by now; check "
             "the new value, then run the command again"
         )
     try:

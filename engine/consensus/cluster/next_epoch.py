@@ -23,7 +23,6 @@ from engine.consensus.cluster.join_tokens import fleet_with_node
 from engine.consensus.cluster.key_holders import KeyIssuer, apply_key_changes
 from engine.consensus.cluster.policy import Rules, decode_rules
 from engine.core.codec import Malformed
-from engine.core.rejections import Rejection
 from engine.core.signing import Verifier
 from engine.core.types import (
     AgentId,
@@ -49,12 +48,12 @@ from engine.core.types import (
     WorkloadsChanged,
 )
 
-RETRY_HINT = Rejection.SIGN_AGAIN.value
+RETRY_HINT = "order it again"
 """Phrase in a rejection that marks a command as worth retrying in the next epoch.
 
 Released clients search rejections for this phrase and the next one, so neither may change.
 """
-INVITATION_UNUSABLE = Rejection.UNUSABLE_INVITATION.value
+INVITATION_UNUSABLE = "this invitation is used, withdrawn or over"
 
 
 class AgentSighting(NamedTuple):

@@ -46,7 +46,6 @@ from engine.consensus.state_machine.machine_state import (
     OperationIgnored,
 )
 from engine.consensus.state_machine.state import StateEvent
-from engine.core.rejections import Rejection
 from engine.core.signing import Verifier
 from engine.core.types import (
     ActedWhilePartitioned,
@@ -227,11 +226,11 @@ class IncidentStateMachine(MachineState):
         genesis = self.genesis
         if (submission.cluster, submission.epoch) != (self.cluster, genesis.epoch):
             raise OperationIgnored(
-                f"the operation was signed for the configuration {Rejection.WRONG_EPOCH}"
+                "the operation was signed for the configuration of another cluster or epoch"
             )
         may_sign = authority.may_sign(operation, submission.author, genesis)
         if not may_sign and not node_commands.is_node_command(self, operation):
-            raise OperationIgnored(f"the signer is {Rejection.UNAUTHORIZED} for this operation")
+            raise OperationIgnored("the signer is not authorized for this operation")
         version = self.law.catalogue.version
         if version < NEWEST.version and operation_sizes.version_of(operation) > version:
             raise OperationIgnored("the operation needs a newer format than this cluster uses")

@@ -94,7 +94,7 @@ def test_the_finding_has_the_length_the_oldest_message_and_the_most_common_reaso
     assert finding.summary == (
         "The queue of mail holds 3 messages, and the oldest has waited 3 h. 2 of 3 examined are "
         "deferred because the server at private/dovecot-lmtp does not accept connections (status "
-        "4.4.1). Start that server, or correct its address in relayhost or the transport."
+        "4.4.1). Start that server, or correct its address in relayhost or a transport setting."
     )
     assert finding.object.name == str(queue.directory)
 
