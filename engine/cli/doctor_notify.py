@@ -7,10 +7,10 @@ from engine.cli.process_view import ProcessView
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
+from engine.host.command_safety import objection_to
 from engine.notify.oncall_schedule import schedule_gaps
 from engine.notify.secrets import SECRETS, Secrets, needed_secrets, variable_of
 from engine.notify.settings import HANDOVER, NotifierProcessConfig, NotifyConfig
-from engine.platforms.command_safety import objection_to
 
 _OPTIONAL_SECRETS = {
     "slack": (("slack-app-token", "responders cannot acknowledge in Slack"),),

@@ -37,11 +37,11 @@ from engine.core.io.files import replace_file
 from engine.core.io.toml_files import read_toml
 from engine.core.paths import DataPaths
 from engine.core.types import SignalKind
+from engine.host.command_safety import objection_to
 from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.settings import LlmConfig
 from engine.notify.settings import NotifyConfig
-from engine.platforms.command_safety import objection_to
 from engine.platforms.custom_parameters import ParameterizedBinding
 from engine.platforms.workload_watch import WorkloadScope, workload_key
 from engine.recording.settings import RecordingConfig

@@ -4,6 +4,7 @@ This module only builds the evidence of each problem. ``decide`` chooses among t
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 
 import msgspec
 from msgspec.structs import replace
@@ -114,7 +115,17 @@ def decide_inspection(
             known = causes.setdefault((cause.id, cause.object), cause)
             explains = tuple(dict.fromkeys((*known.explains, *cause.explains)))
             causes[cause.id, cause.object] = replace(known, explains=explains)
-    return tuple(causes.values())
+    return _in_order(list(causes.values()), {it.name for it in services if it.kind != "http"})
+
+
+def _in_order(
+    causes: Sequence[InspectedCause], stores: AbstractSet[str]
+) -> tuple[InspectedCause, ...]:
+    """Put a store's confirmed fault before a leading guess, because the map may lack the call to it."""
+    if not causes or causes[0].strength is Strength.CONFIRMED:
+        return tuple(causes)
+    certain = [it for it in causes if it.strength is Strength.CONFIRMED and it.service in stores]
+    return (*certain, *(it for it in causes if it not in certain))
 
 
 def _with_walks(

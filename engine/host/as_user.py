@@ -18,11 +18,13 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import lower_child_priority, normal_priority_hook
 from engine.host.identity import is_root
 from engine.host.readings import reading
 from engine.host.users import User
 
+EXIT_POLL_S = 0.2
 CALL_TIMEOUT_S = 30.0
 """The other user can stop the child process, so no wait for it is unlimited."""
 MAX_OUTPUT_BYTES = 64 << 20
@@ -123,17 +125,21 @@ def run_as(
     umask: int = 0o022,
     max_bytes: int | None = None,
     is_query: bool = False,
+    ends_children: bool = False,
 ) -> "subprocess.CompletedProcess[bytes]":
     """Run a program as ``user``. It gets none of this process's variables.
 
     ``is_query`` says that the program starts nothing that outlives it. Its priority can then be
-    lowered after its start, which spares this process a fork.
+    lowered after its start, which spares this process a fork. With ``ends_children``, the
+    program's process group is killed as soon as the program itself has exited, and the
+    program does not outlive this process.
 
     Raises:
         OSError: The program cannot be started, prints too much or did not end in time.
     """
     other = user if is_other(user) else None
-    hook = normal_priority_hook(partial(_become, other) if other else None)
+    prepare = partial(_become, other) if other else None
+    hook = normal_priority_hook(_tied(prepare) if ends_children else prepare)
     is_lowered_later = is_query and other is None
     try:
         process = subprocess.Popen(
@@ -153,8 +159,14 @@ def run_as(
         try:
             if is_lowered_later:
                 lower_child_priority(process.pid)
-            output, errors = _exchange(process, stdin, timeout_s, max_bytes or MAX_OUTPUT_BYTES)
-            return subprocess.CompletedProcess(argv, process.wait(timeout_s), output, errors)
+            deadline, limit = time.monotonic() + timeout_s, max_bytes or MAX_OUTPUT_BYTES
+            output, errors = _exchange(
+                process, stdin, timeout_s, limit, ends_children=ends_children
+            )
+            while ends_children and not _end_group(process) and time.monotonic() < deadline:
+                time.sleep(EXIT_POLL_S / 10)
+            code = process.wait(max(EXIT_POLL_S, deadline - time.monotonic()))
+            return subprocess.CompletedProcess(argv, code, output, errors)
         except subprocess.TimeoutExpired:
             raise TimeoutError(f"{argv[0]} did not end within {timeout_s:g} s") from None
         finally:
@@ -168,8 +180,34 @@ def _become(user: User) -> None:
     os.setuid(user.uid)
 
 
+def _tied(first: Callable[[], None] | None) -> Callable[[], None]:
+    """Return a pre-exec function after which the program dies with the thread that waits for it."""
+    tie = die_with_parent_hook(os.getpid())
+
+    def prepare() -> None:
+        if first:
+            first()
+        tie()
+
+    return prepare
+
+
+def _end_group(process: "subprocess.Popen[bytes]") -> bool:
+    """Kill a program's group if the program has exited. It is not yet reaped, so the id is still its own."""
+    has_exited = os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+    if has_exited:
+        with suppress(OSError):
+            os.killpg(process.pid, signal.SIGKILL)
+    return has_exited
+
+
 def _exchange(
-    process: "subprocess.Popen[bytes]", stdin: bytes, timeout_s: float, max_bytes: int
+    process: "subprocess.Popen[bytes]",
+    stdin: bytes,
+    timeout_s: float,
+    max_bytes: int,
+    *,
+    ends_children: bool,
 ) -> list[bytes]:
     """Send a program its input, and return its output and its errors within their size limit."""
     assert process.stdin is not None
@@ -182,6 +220,8 @@ def _exchange(
         while selector.get_map():
             if (left_s := deadline - time.monotonic()) <= 0:
                 raise subprocess.TimeoutExpired(process.args, timeout_s)
+            if ends_children and not _end_group(process):
+                left_s = min(left_s, EXIT_POLL_S)
             for key, _ in selector.select(left_s):
                 if key.fd not in received:
                     with suppress(BrokenPipeError):

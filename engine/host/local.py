@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from engine.host.as_user import run_as
+from engine.host.command_safety import objection_to
 from engine.host.effects import (
     ActiveTest,
     ConnectionTest,
@@ -266,12 +267,14 @@ class LocalHost:
         """Run a program that the settings name, as ``user`` or else as this process's user.
 
         Raises:
-            OSError: It would run as root, cannot start, prints too much or does not end in time.
+            OSError: It would run as root, is unsafe, cannot start, prints too much or does not end in time.
         """
         if not (os.geteuid() or (user and user.uid)):
             raise PermissionError(errno.EPERM, "a plugin never runs as root")
+        if objection := objection_to(argv):
+            raise OSError(errno.ENOEXEC, objection)
         self.counts[PluginTest.PLUGIN] += 1
-        done = run_as(user, argv, timeout_s, max_bytes=MAX_PLUGIN_BYTES)
+        done = run_as(user, argv, timeout_s, max_bytes=MAX_PLUGIN_BYTES, ends_children=True)
         return ProgramOutput(done.returncode, done.stdout, done.stderr)
 
 

@@ -18,8 +18,8 @@ import structlog
 
 from engine.core.process.priority import normal_priority_hook
 from engine.host import files, identity, kernel
+from engine.host.command_safety import safety_error
 from engine.host.procfs import read_boot_time_s, read_process_stat, ticks_per_second
-from engine.platforms.command_safety import safety_error
 
 MAX_OUTPUT_BYTES = 16_384
 KILL_GRACE_S = 2.0

@@ -209,6 +209,6 @@ def real_path(path: str | os.PathLike[str]) -> str:
     A script can name any path, and reading a link such as ``/proc/1/exe`` needs root.
     """
     try:
-        return host_files.real_path(path)
+        return host_files.real_path(os.fspath(path))
     except (OSError, ValueError):
         return os.fspath(path)

@@ -1,7 +1,7 @@
 """Reading of a service's state with the user's status command."""
 
+from engine.host.command_safety import UnsafeCommandError
 from engine.integrations.command.binding import CommandBinding
-from engine.platforms.command_safety import UnsafeCommandError
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.platforms.status_parsing import pid_in, state_from_command
 from engine.platforms.user_commands import CommandTimeoutError, capture_output, process_start_time

@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from engine.checks.model import CheckReport, FindingSeverity
 from engine.consensus.cluster.finding_refs import ledger_finding
 from engine.core.types import RunCommand
+from engine.host.command_safety import objection_to
 from engine.platforms import user_commands
 from engine.platforms.action_context import ActionContext
-from engine.platforms.command_safety import objection_to
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler

@@ -154,3 +154,15 @@ def test_a_repair_on_another_node_is_in_the_text_and_in_the_json():
         "is_repair": True,
         "restart_helps": True,
     }
+
+
+def test_the_confirmed_fault_of_a_store_outside_the_map_comes_before_a_guess():
+    walks = [walk("wiki.test", "walk.logged_error", "wiki", is_confirmed=False)]
+    walks += [walk("db", "walk.killed", "db", NOT_RUNNING)]
+    report = CheckReport(at_ms=1_000_000, findings=(site_down("wiki"), DB_DOWN), system_map=MAP)
+
+    def order(kind):
+        services = [ServiceTarget(name="wiki", pids=(7,)), ServiceTarget(name="db", kind=kind)]
+        return [it.service for it in decide_inspection(report, walks, services)]
+
+    assert (order("datastore"), order("http")) == (["db", "wiki"], ["wiki", "db"])

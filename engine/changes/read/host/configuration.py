@@ -9,12 +9,12 @@ import msgspec
 from engine.changes.host import references
 from engine.changes.host.references import absolute
 from engine.changes.host.servers import Loading, Server, check_arguments, options_in
-from engine.changes.read.files import FileContent
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.host import files as host_files
 from engine.host import identity
 from engine.host.as_user import SYSTEM_PATH
 from engine.host.users import User, controller_of, user_with_id
+from engine.host.whole_files import FileContent
 
 MAX_FILES = 200
 """Maximum number of configuration files of one service."""

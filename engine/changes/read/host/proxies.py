@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from engine.changes.host.references import absolute, is_certificate, may_be_included
 from engine.changes.host.servers import server_of
-from engine.changes.read.files import FileContent
 from engine.changes.read.host.configuration import (
     MAX_CERTIFICATES,
     MAX_TOTAL_BYTES,
@@ -25,6 +24,7 @@ from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.core.codec import Malformed
 from engine.host import files as host_files
 from engine.host.users import User, controller_of
+from engine.host.whole_files import FileContent
 from engine.topology.proxy.directives import ConfigSource
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import ProxyConfig, RouteKind

@@ -4,13 +4,13 @@ from fnmatch import fnmatchcase
 
 from engine.changes.read.files import (
     TIMESTAMP_STEP_NS,
-    FileContent,
     FileReader,
     FileSignature,
     signature_of,
 )
 from engine.host import clock as host_clock
 from engine.host import files as host_files
+from engine.host.whole_files import FileContent
 
 MAX_ENTRIES = 1_000
 """Maximum number of names that are read from one directory."""

@@ -10,12 +10,12 @@ from itertools import islice
 from engine.changes.host.references import is_variables_file
 from engine.changes.host.servers import server_of
 from engine.changes.observer import WriteAccess
-from engine.changes.read.files import FileContent
 from engine.changes.read.host.processes import program_processes, writable_files
 from engine.changes.read.host.proxies import proxy_of
 from engine.host import files as host_files
 from engine.host.processes import path_in_root, process_tree
 from engine.host.users import ACL_ATTRIBUTE, User, process_user
+from engine.host.whole_files import FileContent
 
 MAX_PROCESSES = 32
 """For each replica. Further workers have the same users."""

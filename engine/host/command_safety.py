@@ -5,7 +5,7 @@ import stat
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from engine.platforms.command_inputs import InputKind, command_inputs
+from engine.host.command_inputs import InputKind, command_inputs
 
 MAX_LINKS = 40
 
