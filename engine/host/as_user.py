@@ -1,4 +1,4 @@
-"""Opens files, changes them and runs programs in a child process that has another user's ids.
+"""Tests paths, changes files and runs programs with another user's ids.
 
 The kernel then decides what is permitted, including ACLs and the directories on the way. The user
 None stands for this process's own authority, which is all that a process other than root has.
@@ -22,6 +22,7 @@ from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import lower_child_priority, normal_priority_hook
 from engine.host.identity import is_root
 from engine.host.readings import reading
+from engine.host.thread_user import access_error, error_as
 from engine.host.users import User
 
 EXIT_POLL_S = 0.2
@@ -32,6 +33,8 @@ MAX_OUTPUT_BYTES = 64 << 20
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _DYNAMIC_STATE = Path("/var/lib/private")
 """Only root can enter this directory, but systemd mounts a dynamic user's part into the service."""
+_UNSUPPORTED = (errno.ENOSYS, errno.EPERM)
+"""An old seccomp profile answers an unknown call with EPERM."""
 
 
 def is_other(user: User | None) -> bool:
@@ -67,30 +70,55 @@ def call_as(user: User | None, operation: Callable[[], object], directory: str =
         raise OSError(code, os.strerror(code))
 
 
+def permits(user: User | None, path: str, mode: int, directory: str = "/") -> bool:
+    """Check ``os.access`` as ``user``, without a child process where the kernel allows that.
+
+    A relative path starts at ``directory``, which root enters.
+
+    Raises:
+        OSError: There is no answer.
+    """
+    if user is None or not is_other(user):
+        return os.access(os.path.join(directory, path), mode)  # noqa: PTH118 - Keeps a final slash.
+    error = error_as(user, directory, lambda it: access_error(it, path, mode), CALL_TIMEOUT_S)
+    if error in _UNSUPPORTED:
+        return holds_for(user, lambda: os.access(path, mode), directory)
+    return not error
+
+
 @reading("file.may_read")
 def may_read(user: User, real_path: str, inode: int) -> bool:
     """Check whether ``user`` can reach and read the file that has ``inode``."""
-    return _holds(user, real_path, lambda it: it.stat().st_ino == inode and os.access(it, os.R_OK))
+    path = Path(real_path)
+    is_readable = _permits_real(user, path, os.R_OK)
+    with suppress(OSError):
+        return is_readable and path.stat().st_ino == inode
+    return False
 
 
 @reading("file.may_change")
 def may_change(user: User, real_path: str) -> bool:
     """Check whether ``user`` can write, replace or create a file."""
-
-    def is_changeable(path: Path) -> bool:
-        is_writable = not path.is_symlink() and os.access(path, os.W_OK)
-        return is_writable or may_replace(path.parent, path.name)
-
-    return _holds(user, real_path, is_changeable)
+    path = Path(real_path)
+    if not os.path.islink(path) and _permits_real(user, path, os.W_OK):  # noqa: PTH114 - Never raises.
+        return True
+    is_open = _permits_real(user, path.parent, os.W_OK | os.X_OK)
+    with suppress(OSError):
+        uid = user.uid if is_other(user) else os.geteuid()
+        return is_open and _sticky_bit_allows(uid, path.parent, path.name)
+    return False
 
 
 def may_replace(directory: Path, name: str) -> bool:
     """Check whether the calling process can replace or create an entry of a directory."""
-    if not os.access(directory, os.W_OK | os.X_OK):
-        return False
+    is_open = os.access(directory, os.W_OK | os.X_OK)
+    return is_open and _sticky_bit_allows(os.geteuid(), directory, name)
+
+
+def _sticky_bit_allows(uid: int, directory: Path, name: str) -> bool:
     status = directory.stat()
     if status.st_mode & 0o1000 and os.path.lexists(directory / name):
-        return os.geteuid() in (0, status.st_uid, (directory / name).lstat().st_uid)
+        return uid in (0, status.st_uid, (directory / name).lstat().st_uid)
     return True
 
 
@@ -238,13 +266,13 @@ def _exchange(
     return [bytes(it) for it in received.values()]
 
 
-def _holds(user: User, real_path: str, condition: Callable[[Path], bool]) -> bool:
-    path, start = Path(real_path), Path("/")
-    if is_other(user) and _DYNAMIC_STATE in path.parent.parents:
+def _permits_real(user: User, path: Path, mode: int) -> bool:
+    start = Path("/")
+    if is_other(user) and _DYNAMIC_STATE in path.parents:
         own = _DYNAMIC_STATE / path.relative_to(_DYNAMIC_STATE).parts[0]
-        if own.stat().st_uid == user.uid:
+        if own.is_dir() and own.stat().st_uid == user.uid:
             path, start = path.relative_to(own), own
-    return holds_for(user, lambda: condition(path), str(start))
+    return permits(user, str(path), mode, str(start))
 
 
 def _error_number(pid: int) -> int:

@@ -14,9 +14,11 @@ import time
 from collections.abc import Iterable
 from contextlib import ExitStack, suppress
 
-from engine.host.as_user import call_as, is_other
+from engine.host.as_user import CALL_TIMEOUT_S, call_as, is_other
+from engine.host.namespaces import socket_in_network
 from engine.host.processes import network_of, path_in_root
-from engine.host.sockets import Endpoint, socket_in_network
+from engine.host.sockets import Endpoint
+from engine.host.thread_user import error_as
 from engine.host.users import User
 
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)
@@ -68,21 +70,35 @@ def handshake(endpoint: Endpoint, timeout_s: float, user: User | None) -> int | 
     root, is_own_network = f"/proc/{pid}/root", network_of(pid) == network_of("self")
     path = endpoint.path and path_in_root(pid, endpoint.path)
     path = path.removeprefix(f"{root}/") if is_other(user) else path
-    if not (path or 0 < endpoint.port < 1 << 16):
+    if "\0" in path or not (path or 0 < endpoint.port < 1 << 16):
         return None
     with suppress(OSError), _create(endpoint, pid) as prepared:
 
-        def attempt() -> None:
+        def attempt(target: str) -> None:
             # A firewall rule can match the user who has created the socket.
             with _create(endpoint, 0) if is_own_network else prepared as link:
                 link.settimeout(timeout_s)
                 try:
-                    link.connect(path or (endpoint.host, endpoint.port))
+                    link.connect(target or (endpoint.host, endpoint.port))
                 except TimeoutError:
                     raise OSError(errno.ETIMEDOUT, "timed out") from None
 
+        def attempt_from(start: int) -> int:
+            # A thread has no working directory of its own, so it reaches the file by a descriptor.
+            with ExitStack() as stack:
+                if path:
+                    stack.callback(os.close, held := os.open(path, os.O_PATH, dir_fd=start))
+                    attempt(f"/proc/self/fd/{held}")
+                else:
+                    attempt("")
+            return 0
+
         try:
-            call_as(user, attempt, root)
+            if user is not None and is_other(user):
+                number = error_as(user, root, attempt_from, CALL_TIMEOUT_S)
+                if number != errno.ENOSYS:
+                    return number
+            call_as(user, lambda: attempt(path), root)
         except OSError as error:
             return error.errno
         return 0

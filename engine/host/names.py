@@ -14,9 +14,9 @@ from typing import NamedTuple
 from engine.host.access import has_access
 from engine.host.as_user import is_other
 from engine.host.files import regular_text, status_or_none
+from engine.host.namespaces import socket_in_network
 from engine.host.processes import network_of, path_in_root
 from engine.host.readings import reading
-from engine.host.sockets import socket_in_network
 from engine.host.users import ACL_ATTRIBUTE, User
 
 DNS_PORT, MAX_SERVERS, MAX_DOMAINS = 53, 3, 6

@@ -22,6 +22,7 @@ from engine.core.procfs.stat import (
 from engine.core.procfs.tcp import ALL_STATES, TcpSocket, TcpState, parse_tcp_sockets
 from engine.host.files import read_bytes
 from engine.host.identity import system_constant
+from engine.host.netlink import tcp_sockets
 from engine.host.readings import is_real, reading
 
 PROC = Path("/proc")
@@ -145,12 +146,29 @@ def read_tcp_sockets(
     strict: bool = False,
 ) -> Iterator[TcpSocket]:
     """Yield the sockets with one of ``states`` among the rows of ``read_tcp_lines``."""
+    if is_real() and (found := _listed_sockets(pid, root, states, max_rows)) is not None:
+        return iter(found)
     return parse_tcp_sockets(read_tcp_lines(pid, root, max_rows=max_rows, strict=strict), states)
+
+
+def _listed_sockets(
+    pid: int | str, root: Path, states: Collection[TcpState], max_rows: int
+) -> list[TcpSocket] | None:
+    """Return the sockets without the text tables, or None if only those are available.
+
+    Each read of a text table visits every slot of the kernel's hash table, which takes milliseconds.
+    """
+    if root == PROC and (pid == "self" or (isinstance(pid, int) and pid > 0)):
+        with suppress(OSError):
+            return tcp_sockets(pid if isinstance(pid, int) else 0, states, max_rows)
+    return None
 
 
 @reading("socket.listening_ports")
 def read_listening_ports(pid: int | str, root: Path = PROC) -> frozenset[int]:
     """Return the listening TCP ports of a network namespace. The kernel lists them before any connection."""
+    if (found := _listed_sockets(pid, root, {TcpState.LISTEN}, MAX_TCP_ROWS)) is not None:
+        return frozenset(it.local_port for it in found)
     ports = set[int]()
     for name in ("tcp", "tcp6"):
         with suppress(OSError), (root / str(pid) / "net" / name).open() as table:

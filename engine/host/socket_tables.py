@@ -6,15 +6,9 @@ import struct
 
 import msgspec
 
+from engine.host.netlink import diagnostic_socket, socket_rows
 from engine.host.readings import reading
-from engine.host.sockets import socket_in_network
 
-MAX_SOCKETS = 20_000
-"""Maximum number of sockets read from one table."""
-TIMEOUT_S = 2.0
-_SOCK_DIAG = 4
-_BY_FAMILY = 20
-_DUMP_REQUEST = 0x301
 _ESTABLISHED = 1 << 1
 _INET_DIAG_INFO = 2
 _UNIX_SHOW_PEER = 4
@@ -87,19 +81,8 @@ def dump(pid: int, request: bytes) -> list[bytes]:
     Raises:
         OSError: The namespace cannot be entered, or it has too many sockets.
     """
-    rows: list[bytes] = []
-    with socket_in_network(pid, socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as link:
-        link.settimeout(TIMEOUT_S)
-        link.send(struct.pack("=IHH8x", 16 + len(request), _BY_FAMILY, _DUMP_REQUEST) + request)
-        while len(rows) < MAX_SOCKETS:
-            data, at = link.recv(1 << 16), 0
-            while at < len(data):
-                length, kind = struct.unpack_from("=IH", data, at)
-                if kind != _BY_FAMILY:
-                    return rows
-                rows.append(data[at + 16 : at + length])
-                at += length + 3 & ~3
-    raise OSError(f"the network namespace has more than {MAX_SOCKETS} sockets")
+    with diagnostic_socket(pid) as link:
+        return socket_rows(link, request)[0]
 
 
 def row_attribute(row: bytes, at: int, wanted: int) -> bytes:

@@ -5,17 +5,15 @@ import os
 import socket
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any, Protocol
 
 import msgspec
 
-from engine.host.processes import is_on_attached_network, local_addresses, network_of
+from engine.host.namespaces import socket_in_network
+from engine.host.processes import is_on_attached_network, local_addresses
 
 MAX_RESPONSE_BYTES = 32 << 20
 """Maximum size of one response. A list of 50,000 Redis clients fits."""
-_CLONE_NEWNET = 0x40000000
 _CONNECT_AS_USER = """
 import os, socket, sys
 descriptor, uid, gid = map(int, sys.argv[1:4])
@@ -75,28 +73,6 @@ class BoundedSocket(socket.socket):
         self._received += count
         if self._received > MAX_RESPONSE_BYTES:
             raise OSError(errno.EMSGSIZE, f"the response exceeds {MAX_RESPONSE_BYTES >> 20} MiB")
-
-
-def socket_in_network(pid: int, family: int, kind: int, protocol: int = 0) -> socket.socket:
-    """Create a socket in the network namespace of process ``pid``.
-
-    Raises:
-        OSError: The process is gone, or this process may not enter the namespace.
-    """
-    if not pid or network_of(pid) == network_of("self"):
-        return socket.socket(family, kind, protocol)
-
-    def create() -> socket.socket:
-        import ctypes  # os.setns needs Python 3.12.
-
-        with Path(f"/proc/{pid}/ns/net").open("rb") as namespace:
-            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), _CLONE_NEWNET):
-                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-        return socket.socket(family, kind, protocol)
-
-    # Only the calling thread enters the namespace, and that thread ends here.
-    with ThreadPoolExecutor(1) as thread:
-        return thread.submit(create).result()
 
 
 def open_socket(

@@ -132,7 +132,7 @@ class FileReader:
         return all(self._ask(may_change, it, real_path) for it in users)
 
     def _ask(self, question: Callable[..., bool], user: User, path: str, *more: int) -> bool:
-        """Ask the kernel in a child process, but only after the permissions on the way have changed."""
+        """Ask the kernel, but only after the permissions on the way have changed."""
         key = (question, user, path, more, *map(_permissions, (Path(path), *Path(path).parents)))
         if key not in self._answers:
             if len(self._answers) >= MAX_CACHED_ANSWERS:

@@ -12,7 +12,7 @@ from itertools import islice
 from pathlib import Path
 
 from engine.changes.read.files import user_name
-from engine.host.as_user import SYSTEM_PATH, holds_for
+from engine.host.as_user import SYSTEM_PATH, permits
 from engine.host.files import regular_text
 from engine.host.processes import path_in_root, proc_path
 from engine.host.readings import reading
@@ -58,7 +58,7 @@ def _allows(user: User, path: Path, mode: int) -> bool:
     """Test one path, whatever the directories above it allow."""
     descriptor = os.open(path, os.O_PATH | os.O_NOFOLLOW)
     try:
-        return holds_for(user, lambda: os.access(proc_path("self", f"fd/{descriptor}"), mode))
+        return permits(user, proc_path("self", f"fd/{descriptor}"), mode)
     finally:
         os.close(descriptor)
 

@@ -61,7 +61,7 @@ from engine.changes.undo_risks import UNTESTED_CONFIGURATION
 from engine.core.types import ChangeKind
 from engine.host import clock as host_clock
 from engine.host import files as host_files
-from engine.host.as_user import holds_for, is_other
+from engine.host.as_user import is_other, permits
 from engine.host.processes import proc_text, process_tree, status_numbers
 from engine.host.users import (
     NOBODY,
@@ -705,9 +705,7 @@ class ServiceScan:
 def _may_list(user: User | None, directory: str) -> bool:
     """Check whether ``user`` can list a directory. None stands for root."""
     with suppress(OSError):
-        return not is_other(user) or holds_for(
-            user, lambda: host_files.is_accessible(directory, os.R_OK | os.X_OK)
-        )
+        return not is_other(user) or permits(user, directory, os.R_OK | os.X_OK)
     return False
 
 
