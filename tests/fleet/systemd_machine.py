@@ -44,7 +44,7 @@ class SystemdMachine:
     """A systemd machine whose real tools come before the host's on ``PATH``."""
 
     def __init__(self, init: int, folder: Path) -> None:
-        self._init = init
+        self.init = init
         self._folder = folder
         self.tools = self.tools_of("root")
 
@@ -53,7 +53,7 @@ class SystemdMachine:
         folder = self._folder / f"tools-{user}"
         folder.mkdir()
         for tool in ("systemctl", "journalctl"):
-            tool_inside(self._init, tool, folder, user)
+            tool_inside(self.init, tool, folder, user)
         return folder
 
     def run(self, *argv: str, given: str = "") -> str:
@@ -64,7 +64,7 @@ class SystemdMachine:
 
     def _try(self, *argv: str, given: str = "") -> "subprocess.CompletedProcess[str]":
         return subprocess.run(
-            ("nsenter", f"--target={self._init}", "--all", "--", *argv),
+            ("nsenter", f"--target={self.init}", "--all", "--", *argv),
             env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
             cwd="/",
             input=given,

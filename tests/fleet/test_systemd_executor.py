@@ -11,13 +11,15 @@ from pathlib import Path
 
 import pytest
 
-from engine.core.lifecycle import ProcessLifecycleState
+from engine.core.lifecycle import OrchestratorPhase, ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
-from engine.integrations.systemd import read
+from engine.integrations.systemd import client, read, walk
 from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.rights import polkit_rule
+from engine.platforms import event_stream, tools
 from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.sources import polling_groups, read_service_state
+from engine.walk.model import WalkedService
 from tests.fleet import replayed_discovery
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 from tests.fleet.namespaces import what_is_missing
@@ -56,6 +58,15 @@ supervisor.rpcinterface_factory=supervisor.rpcinterface:make_main_rpcinterface
 [program:cart]
 command={command}
 startsecs=0
+"""
+COUNTS = """[Service]
+Type=notify
+NotifyAccess=all
+ExecStart=/bin/sh -c 'systemd-notify --ready; for it in $$(seq 9999); do systemd-notify "STATUS=$$(seq -s. $$((it %% 9 + 1)))"; sleep 0.1; done'
+"""
+"""A service that keeps changing its status text and the length of that text."""
+SLOW_TO_STOP = """[Service]
+ExecStart=/bin/sh -c 'trap "" TERM; exec sleep 1000'
 """
 NAMES = ("web", "stopped", "ended", "worker", "none")
 SUDO = """#!/bin/sh
@@ -270,16 +281,23 @@ def test_the_discovery_of_units_and_supervisord_programs_is_replayed(
     assert (found["shop"], found["cart"]) == (True, True)
 
 
-async def test_only_a_change_of_a_monitored_unit_triggers_a_poll(
-    machine: SystemdMachine, shared: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # A relay makes the machine's bus visible to this process.
+@pytest.fixture
+def bus(machine: SystemdMachine, shared: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Make the machine's bus visible to this process, through a relay."""
     machine.run("systemctl", "start", "dbus.socket", "dbus.service")
     relay = "/lib/systemd/systemd-socket-proxyd /run/dbus/system_bus_socket"
     machine.install("relay.service", f"[Service]\nExecStart={relay}\n")
     machine.install("relay.socket", f"[Socket]\nListenStream={shared}/private\n")
     machine.run("systemctl", "start", "relay.socket")
     monkeypatch.setattr(read, "SYSTEM_SOCKET", f"{shared}/private")
+    yield
+    machine.run("systemctl", "stop", "relay.socket", "relay")
+
+
+@pytest.mark.usefixtures("bus")
+async def test_only_a_change_of_a_monitored_unit_triggers_a_poll(
+    machine: SystemdMachine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name in ("my-app", "other"):
         machine.install(f"{name}.service", FRAGILE)
     (group,) = polling_groups({"app": Systemd("my-app")})
@@ -301,4 +319,88 @@ async def test_only_a_change_of_a_monitored_unit_triggers_a_poll(
         await until(lambda: bool(triggers))
     finally:
         watching.cancel()
-        machine.run("systemctl", "stop", "my-app", "other", "relay.socket", "relay")
+        machine.run("systemctl", "stop", "my-app", "other")
+
+
+@pytest.fixture
+def started(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Return a list that gets the name of each tool that starts."""
+    names, start = list[str](), tools._start
+    monkeypatch.setattr(
+        tools, "_start", lambda argv, *it: names.append(argv[0]) or start(argv, *it)
+    )
+    monkeypatch.setattr(client, "MAX_UNCHANGED_S", 3_600)
+    return names
+
+
+@pytest.mark.usefixtures("bus")
+async def test_a_new_status_text_starts_no_systemctl(
+    machine: SystemdMachine, monkeypatch: pytest.MonkeyPatch, started: list[str]
+) -> None:
+    monkeypatch.setattr(event_stream, "CONNECTED_S", 0)
+    machine.install("counts.service", COUNTS)
+    machine.run("systemctl", "start", "counts")
+    (group,) = polling_groups({"app": Systemd("counts")})
+    chunks, is_change = [], group.watch._is_change
+    monkeypatch.setattr(group.watch, "_is_change", lambda it: chunks.append(it) or is_change(it))
+
+    async def after_texts(count: int) -> bool:
+        chunks.clear()
+        await until(lambda: b"".join(chunks).count(b"StatusText") >= count)
+        return (await group.look("app"))["app"].alive
+
+    watching = asyncio.create_task(group.watch.run())
+    try:
+        assert all([await after_texts(2) for _ in range(3)])
+        started.clear()
+        assert await after_texts(10)
+        assert not started
+
+        machine.run("systemctl", "stop", "counts")
+        await until(lambda: not group.watch.is_unchanged)
+        assert not (await group.look("app"))["app"].alive
+    finally:
+        watching.cancel()
+        machine.run("systemctl", "stop", "counts")
+
+
+async def test_without_a_bus_systemctl_starts_only_after_systemd_has_run(
+    machine: SystemdMachine, monkeypatch: pytest.MonkeyPatch, started: list[str]
+) -> None:
+    monkeypatch.setattr(read, "SYSTEM_SOCKET", "")
+    monkeypatch.setattr(read, "_manager_processes", lambda _: [machine.init])
+    machine.install("slow.service", SLOW_TO_STOP)
+    machine.run("systemctl", "start", "slow")
+    (group,) = polling_groups({"app": Systemd("slow")})
+    await group.watch.run()
+    try:
+        for _ in range(50):
+            assert (await group.look("app"))["app"].alive
+            await asyncio.sleep(0.01)
+        assert len(started) < 15
+
+        # Neither the processes nor the files of this unit change when its stop begins.
+        machine.run("systemctl", "stop", "--no-block", "slow")
+        assert (await group.look("app"))["app"].phase is OrchestratorPhase.STOPPING
+    finally:
+        machine.kill("slow")
+
+
+def test_walks_read_a_running_unit_again_only_after_a_restart_or_a_reload(
+    machine: SystemdMachine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked, read_unit = [], walk.read_unit
+    monkeypatch.setattr(walk, "read_unit", lambda it: asked.append(it) or read_unit(it))
+    monkeypatch.setattr(
+        walk, "_REWRITTEN", [f"/proc/{machine.init}/root{it}" for it in walk._REWRITTEN]
+    )
+
+    def command(*pids: int) -> str:
+        service = WalkedService(name="kept", unit="kept.service", pids=pids)
+        return " ".join(walk.SystemdWalk({}).command(service))
+
+    machine.install("kept.service", FRAGILE)
+    assert ([command(7) for _ in range(3)], len(asked)) == (["/bin/sleep 1000"] * 3, 1)
+    machine.install("kept.service", FRAGILE.replace("1000", "2000"))
+    assert [command(7), command(7), command(8), command()] == ["/bin/sleep 2000"] * 4
+    assert len(asked) == 4

@@ -1,12 +1,15 @@
 """Reading of the state of all systemd units in one ``systemctl`` call."""
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
-from engine.host import clock
+from engine.host import clock, identity
+from engine.host.processes import name_of
 from engine.host.procfs import ticks_per_second
 from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.cgroups import main_processes, processes_in
@@ -41,15 +44,34 @@ SYSTEM_SOCKET = "/run/dbus/system_bus_socket"
 
 
 def source(_binding: Systemd) -> tuple["UnitReader", EventStream]:
-    """Return the reader of unit states and the stream of their changes.
-
-    Without a message bus, the units are polled every second.
-    """
-    reader = UnitReader()
-    if _binding.owner:  # That user controls the socket's path, so root does not connect to it.
-        return reader, EventStream()
+    """Return the reader of unit states and the stream of their changes."""
     socket = f"{tools.runtime_directory()}/bus" if _binding.user else SYSTEM_SOCKET
-    return reader, UnitEvents(socket, lambda: reader.units)
+    if _binding.owner:  # That user controls the socket's path, so root does not connect to it.
+        socket = ""
+    reader = UnitReader()
+    events = reader.events = UnitEvents(
+        socket, lambda: reader.units, partial(_manager_processes, _binding)
+    )
+    return reader, events
+
+
+def _manager_processes(binding: Systemd) -> list[int]:
+    """Return the processes of the systemd instance that runs a unit, or none if they are not visible."""
+    if not binding.user:
+        return [1] if name_of(1) == "systemd" else []
+    try:
+        uid = account_of(binding.owner).pw_uid if binding.owner else identity.own_uid()
+    except StateUnavailableError:
+        return []
+    return processes_in(f"/user.slice/user-{uid}.slice/user@{uid}.service/init.scope")
+
+
+class _UnitStates(NamedTuple):
+    """What systemd has reported about some units."""
+
+    units: Sequence[str]
+    properties: Sequence[Mapping[str, str]]
+    triggers_down: set[str]
 
 
 class UnitReader:
@@ -58,6 +80,11 @@ class UnitReader:
     def __init__(self) -> None:
         self.units = set[str]()
         """The full names of the units that were read, and of those that start them."""
+        self.events = UnitEvents("", tuple)
+        """Shows whether the units may have changed."""
+        self._states: _UnitStates | None = None
+        self._is_settled = False
+        """Whether the last two answers were the same. The steps of a change follow each other closely."""
         self._last_exits: dict[str, tuple[str, str]] = {}
         """For each unit, its invocation ID and how the previous invocation exited."""
         self._announced: dict[str, tuple[str, bool]] = {}
@@ -75,13 +102,7 @@ class UnitReader:
         """
         units = [binding.unit for binding in bindings.values()]
         systemctl = next(iter(bindings.values())).systemctl
-        asked = (*systemctl, "show", f"--property={','.join(PROPERTIES)}", *units)
-        by_hand = " ".join((*systemctl, "status", *units[:1]))
-        shown = units_in(await tools.tool_stdout(asked, mend=by_hand))
-        if len(shown) != len(units):
-            raise StateUnavailableError("systemctl returned different units than were requested")
-        self.units.update(it for unit in shown for it in (unit.get("Id", ""), *triggers_of(unit)))
-        down = await _triggers_down(systemctl, shown)
+        _, shown, down = await self._read(systemctl, units)
         booted_ms = (clock.time_ns() - clock.monotonic_ns()) // 1_000_000
         found: dict[str, ObservedState | StateUnavailableError] = {}
         for (service, binding), properties in zip(bindings.items(), shown, strict=True):
@@ -97,6 +118,25 @@ class UnitReader:
             except StateUnavailableError as error:
                 found[service] = error
         return found
+
+    async def _read(self, systemctl: Sequence[str], units: Sequence[str]) -> _UnitStates:
+        """Ask systemd about ``units``, unless its last answer must still be true."""
+        before = self._states
+        if before and before.units == units and self._is_settled and self.events.is_unchanged:
+            return before
+        self._is_settled = False
+        asked = (*systemctl, "show", f"--property={','.join(PROPERTIES)}", *units)
+        by_hand = " ".join((*systemctl, "status", *units[:1]))
+        async with self.events.reading():
+            shown = units_in(await tools.tool_stdout(asked, mend=by_hand))
+            if len(shown) != len(units):
+                raise StateUnavailableError(
+                    "systemctl returned different units than were requested"
+                )
+            self.units.update(it for one in shown for it in (one.get("Id", ""), *triggers_of(one)))
+            states = _UnitStates(units, shown, await _triggers_down(systemctl, shown))
+        self._states, self._is_settled = states, states == before
+        return states
 
     async def _complete(self, binding: Systemd, seen: ObservedState) -> ObservedState:
         """Return the given unit state with the unit's release and the details of its last exit added.

@@ -5,6 +5,9 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from engine.host import clock
+from engine.host.files import status_or_none
+from engine.host.readings import is_real
 from engine.host.units import commands, read_unit, unit_user
 from engine.host.users import User
 from engine.integrations.systemd import walk_starts
@@ -32,6 +35,15 @@ _RESTRICTIONS = (
     *("AppArmorProfile", "SELinuxContext"),
 )
 _MOUNTS = ("ProtectSystem", "ProtectHome", "ReadOnlyPaths", "InaccessiblePaths", "PrivateTmp")
+UNIT_KEPT_S, MAX_KEPT_UNITS = 600.0, 256
+_REWRITTEN = (
+    "/run/systemd/generator",
+    "/run/systemd/system.control",
+    "/etc/systemd/system.control",
+)
+"""systemd creates the first directory again at each reload, and the others hold ``set-property``."""
+_kept: dict[str, tuple[object, float, dict[str, str]]] = {}
+"""For each running unit, what its properties depend on, when they were read, and those properties."""
 
 
 class SystemdWalk(WalkPlatform):
@@ -157,7 +169,7 @@ class SystemdWalk(WalkPlatform):
 
     def _unit(self, service: WalkedService) -> dict[str, str]:
         if service.unit and service.unit not in self._units:
-            self._units[service.unit] = read_unit(service.unit)
+            self._units[service.unit] = _read_unit_of(service)
         return self._units.get(service.unit, {})
 
     def _journal(self, matches: Sequence[str], limit: int = MAX_LINES) -> list[JournalLine]:
@@ -165,6 +177,20 @@ class SystemdWalk(WalkPlatform):
         with self.noting(_JOURNAL):
             found += read_journal(matches, limit)
         return found
+
+
+def _read_unit_of(service: WalkedService) -> dict[str, str]:
+    """Return a unit's properties. Those of a running one are read again after a restart or a reload."""
+    if not (service.pids and is_real()):
+        return read_unit(service.unit)
+    paths = (*_REWRITTEN, *(f"{it}/{service.unit}.d" for it in _REWRITTEN[1:]))
+    inputs = (service.pids, [at and at.st_ctime_ns for at in map(status_or_none, paths)])
+    known, read_s, found = _kept.get(service.unit, (None, 0.0, {}))
+    if not found or known != inputs or clock.monotonic_s() - read_s >= UNIT_KEPT_S:
+        if len(_kept) >= MAX_KEPT_UNITS:
+            _kept.clear()
+        _kept[service.unit] = (inputs, clock.monotonic_s(), found := read_unit(service.unit))
+    return found
 
 
 def _show_command(unit: str) -> str:
