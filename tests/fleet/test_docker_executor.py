@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import subprocess
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,13 +11,15 @@ import pytest
 
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
-from engine.integrations.docker import api, client
+from engine.integrations.docker import api, client, definition, walk
 from engine.integrations.docker.binding import Docker
 from engine.integrations.docker.read import list_containers
 from engine.integrations.docker.state import PS_FORMAT
 from engine.platforms import tools
+from engine.platforms.definitions import Definition
 from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.sources import polling_groups, read_service_state
+from engine.walk.model import WalkedService
 from tests.fleet import replayed_discovery
 from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
@@ -234,3 +237,40 @@ async def test_a_daemon_without_a_local_socket_is_reached_through_the_tool(
 
     assert await read_service_state(Docker("web")) == by_socket
     assert "No such container" in (await api.post("/containers/none/update", {})).message
+
+
+@pytest.mark.usefixtures("harness")
+async def test_walks_and_scans_get_the_tools_answers_from_the_socket(
+    machine: DockerMachine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run = ("docker", "run", "--network=none", "--entrypoint=sh")
+    machine.run(*run, "--name=plain", "--publish=8099:80", IMAGE, "-c", "echo one; echo two >&2")
+    machine.run(*run, "--name=terminal", "--tty", IMAGE, "-c", "echo three")
+    machine.run("docker", "create", "--network=none", "--name=refused", "--entrypoint=/no", IMAGE)
+    machine.run("sh", "-c", "! docker start refused")
+    names = ("plain", "terminal", "refused", "missing")
+
+    def answers() -> list[object]:
+        platform = walk.DockerWalk(failures := dict[str, str]())
+        stopped = [WalkedService(name=it, is_running=False, containers=(it,)) for it in names]
+        lines = [sorted(at.text for at in platform.last_start(it, "").lines) for it in stopped]
+        return [lines, [platform.definition(it).strip() for it in stopped], list(failures)]
+
+    with monkeypatch.context() as patch:
+        patch.setattr(client, "known_socket", str)
+        # A walk's tool does not get the variable that selects this machine's daemon.
+        patch.setattr(
+            walk, "query_tool", lambda *it: subprocess.run(it, capture_output=True, check=False)
+        )
+        expected = answers()
+    assert expected[0][:2] == [["one", "two"], ["three"]]
+    assert (bool(expected[0][2]), expected[1][0]) == (True, "port=8099")
+
+    assert await client.local_socket()
+    monkeypatch.delattr(walk, "query_tool")
+    monkeypatch.delattr(definition, "query_output")
+    assert answers() == expected
+    queries = definition.DEFINITION
+    assert await queries.read(Docker("plain")) == Definition(is_interactive=True)
+    gone = [await queries.is_undefined(Docker(it), Definition(), ()) for it in names]
+    assert gone == [False, False, False, True]

@@ -23,7 +23,7 @@ from engine.host.effects import ConnectionTest
 from engine.host.identity import own_variable
 from engine.host.local import HOST, Endpoint
 from engine.host.processes import proc_path
-from engine.host.readings import reading
+from engine.host.readings import is_real, reading
 from engine.platforms import tools
 from engine.platforms.observed_state import StateUnavailableError
 
@@ -63,6 +63,15 @@ async def local_socket() -> str:
             _found.clear()
             found = _found[settings] = _FoundSocket(path, time.monotonic() + SOCKET_KEPT_S)
         return found.path
+
+
+def known_socket() -> str:
+    """Return the last answer of ``local_socket`` without waiting, or "" if there is none.
+
+    A recording and its replay get "", so that what they ask does not depend on an earlier call.
+    """
+    found = _found.get(tuple(map(own_variable, _SETTINGS))) if is_real() else None
+    return found.path if found else ""
 
 
 @asynccontextmanager
@@ -129,7 +138,14 @@ async def get(socket: str, path: str, query: Query, timeout_s: float = TIMEOUT_S
 def get_pinned(
     socket: Path, target: str, max_bytes: int, timeout_s: float, deadline: float
 ) -> bytes:
-    """Return the body of any response to a GET request. This call blocks, and needs no event loop.
+    """Return the body of any response to a GET request, as ``request_pinned`` does."""
+    return request_pinned(socket, target, max_bytes, timeout_s, deadline)[1]
+
+
+def request_pinned(
+    socket: Path, target: str, max_bytes: int, timeout_s: float, deadline: float
+) -> tuple[bool, bytes]:
+    """Return whether a GET request has succeeded, and the body. This call blocks, and needs no event loop.
 
     Another user may have chosen ``socket``, so it must not be a link, and it cannot be replaced
     after that check. ``timeout_s`` limits each wait, and the monotonic ``deadline`` the whole response.
@@ -148,7 +164,7 @@ def get_pinned(
                     raise OSError(errno.EMSGSIZE, "Docker's response is too large or too slow")
     finally:
         os.close(handle)
-    return bytes(data.partition(b"\r\n\r\n")[2])
+    return data[9:12] == b"200", bytes(data.partition(b"\r\n\r\n")[2])
 
 
 def _encode_request(target: str, body: bytes | None = None) -> bytes:

@@ -11,8 +11,10 @@ from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.host.files import is_file
+from engine.integrations.docker import client
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.inventory import COMPOSE
+from engine.integrations.docker.read import inspect_at, list_at
 from engine.integrations.docker.state import ID_DIGITS
 from engine.platforms.definitions import Definition, DefinitionQueries, query_output
 
@@ -21,7 +23,10 @@ MAX_COMPOSE_BYTES = 1 << 20
 
 async def _read(binding: Docker | Compose) -> Definition:
     name = binding.container if isinstance(binding, Docker) else (await _containers(binding))[0]
-    printed = await query_output("docker", "inspect", name)
+    socket = await client.local_socket()
+    printed = await (
+        inspect_at(socket, [name]) if socket else query_output("docker", "inspect", name)
+    )
     container = msgspec.json.decode(printed, type=list[dict[str, Any]])[0]
     host, labels = container["HostConfig"], container["Config"].get("Labels") or {}
     is_unsupervised = ((host.get("RestartPolicy") or {}).get("Name") or "no") == "no"
@@ -39,17 +44,24 @@ async def _is_undefined(
     binding: Docker | Compose, was: Definition, others: Iterable[object]
 ) -> bool:
     if isinstance(binding, Docker):
-        names = await query_output("docker", "ps", "--all", "--format={{.Names}}")
-        return binding.container not in re.split(r"[\s,]", names) and not any(
-            it.startswith(binding.container)
-            for it in (await query_output("docker", "ps", "--all", "--quiet", "--no-trunc")).split()
-            if len(binding.container) >= ID_DIGITS
+        names, ids = await _names_and_ids()
+        is_id = len(binding.container) >= ID_DIGITS
+        return binding.container not in re.split(r"[\s,]", names) and not (
+            is_id and any(it.startswith(binding.container) for it in ids)
         )
     if await _containers(binding):
         return False
     if was.files:  # ``compose down`` deletes the containers, but not the definition.
         return not await run_in_daemon_thread(_defining, binding, was.files)
     return any(isinstance(it, Compose) and it.project == binding.project for it in others)
+
+
+async def _names_and_ids() -> tuple[str, list[str]]:
+    if socket := await client.local_socket():
+        rows = [it.split("\t") for it in (await list_at(socket)).splitlines()]
+        return " ".join(it[1] for it in rows), [it[0] for it in rows]
+    names = await query_output("docker", "ps", "--all", "--format={{.Names}}")
+    return names, (await query_output("docker", "ps", "--all", "--quiet", "--no-trunc")).split()
 
 
 def _defining(binding: Compose, files: Sequence[str]) -> tuple[str, ...]:
@@ -67,6 +79,10 @@ def _defining(binding: Compose, files: Sequence[str]) -> tuple[str, ...]:
 
 async def _containers(binding: Compose) -> list[str]:
     labels = (f"project={binding.project}", f"service={binding.service}")
+    if socket := await client.local_socket():
+        query = {"all": "1", "filters": {"label": [f"{COMPOSE}{it}" for it in labels]}}
+        listed = await client.get(socket, "/containers/json", query)
+        return [str(it["Id"]) for it in msgspec.json.decode(listed, type=list[dict[str, Any]])]
     filters = (f"--filter=label={COMPOSE}{it}" for it in labels)
     return (await query_output("docker", "ps", "--all", "--quiet", *filters)).split()
 

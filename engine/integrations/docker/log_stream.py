@@ -23,7 +23,7 @@ from engine.telemetry.log_commands import (
 )
 from engine.telemetry.logs import LineAssembler
 
-__all__ = ["DockerLogs"]
+__all__ = ["DockerLogs", "FrameDecoder"]
 
 RESPONSE_TIMEOUT_S = 30.0
 MAX_CONTAINERS = 64
@@ -175,7 +175,7 @@ class _ServiceLog:
         query = {"follow": "1", "stdout": "1", "stderr": "1"}
         seconds, nanoseconds = divmod(since_ns, 10**9)
         query |= {"since": f"{seconds}.{nanoseconds:09}"} if since_ns else {"tail": "0"}
-        frames, lines = _FrameDecoder(), LineAssembler()
+        frames, lines = FrameDecoder(), LineAssembler()
         try:
             async with client.stream(
                 self._socket, f"/containers/{quote(container)}/logs", query
@@ -191,7 +191,7 @@ class _ServiceLog:
             await self._chunks.put(OSError(str(error) or "Docker does not respond"))
 
 
-class _FrameDecoder:
+class FrameDecoder:
     """A decoder that removes Docker's frame headers from a log stream.
 
     The log of a container with a terminal has no such headers.
@@ -203,6 +203,7 @@ class _FrameDecoder:
         self._left = 0
 
     def feed(self, chunk: bytes) -> bytes:
+        """Return the output in the next part of the stream, which must not be empty."""
         if self._is_framed is None:
             self._is_framed = chunk[0] <= 3
         if not self._is_framed:

@@ -5,12 +5,20 @@ import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
+from pathlib import Path
+from urllib.parse import quote
 
+import msgspec
 from msgspec.structs import replace
 
+from engine.host import clock
+from engine.host.files import real_path
+from engine.integrations.docker import client
+from engine.integrations.docker.log_stream import FrameDecoder
 from engine.walk.model import WalkedService
 from engine.walk.read.platforms import (
     MAX_LINES,
+    TOOL_TIMEOUT_S,
     LastStart,
     OutputLine,
     WalkPlatform,
@@ -18,11 +26,33 @@ from engine.walk.read.platforms import (
 )
 
 MAX_CONTAINERS, MAX_START_LINES = 2, 50
+MAX_RESPONSE_BYTES = 16 << 20
+_ERROR = "{{.State.Error}}"
 _PORTS = "{{range .HostConfig.PortBindings}}{{range .}}port={{.HostPort}} {{end}}{{end}}"
 
 
+class _State(msgspec.Struct, rename="pascal"):
+    error: str = ""
+
+
+class _PortBinding(msgspec.Struct, rename="pascal"):
+    host_port: str = ""
+
+
+class _HostConfig(msgspec.Struct, rename="pascal"):
+    port_bindings: dict[str, list[_PortBinding] | None] | None = None
+
+
+class _Inspected(msgspec.Struct, rename="pascal"):
+    state: _State = msgspec.field(default_factory=_State)
+    host_config: _HostConfig = msgspec.field(default_factory=_HostConfig)
+
+
 class DockerWalk(WalkPlatform):
-    """Answers the questions about containers and Compose services."""
+    """Answers the questions about containers and Compose services.
+
+    A running instance asks a local daemon through its socket. Otherwise ``docker`` is started.
+    """
 
     def __init__(self, failures: dict[str, str]) -> None:
         super().__init__(failures)
@@ -63,19 +93,18 @@ class DockerWalk(WalkPlatform):
     def _logs(self, container: str, since_s: float) -> list[str]:
         if not self._is_answering:
             raise TimeoutError("Docker does not answer")
-        options = ("--timestamps", f"--tail={MAX_LINES}", f"--since={since_s:.3f}")
         try:
-            result = query_tool("docker", "logs", *options, "--", container)
+            output = _read_logs(container, since_s)
         except OSError:
             self._is_answering = False  # Each further call would wait as long.
             raise
-        if result.returncode:
+        if output is None:
             raise OSError(errno.EIO, "`docker logs` has failed")
-        return (result.stdout + result.stderr).decode(errors="replace").splitlines()
+        return output.decode(errors="replace").splitlines()
 
     def last_start(self, service: WalkedService, run_id: str) -> LastStart:
         # If Docker could not start a container, that container's own output is older.
-        if refusal := self._inspect_stopped(service, "{{.State.Error}}").strip().splitlines():
+        if refusal := self._inspect_stopped(service, _ERROR).strip().splitlines():
             return LastStart([OutputLine(0, it) for it in refusal], is_complete=True)
         return LastStart(self.output(service, 0)[-MAX_START_LINES:])
 
@@ -91,8 +120,7 @@ class DockerWalk(WalkPlatform):
         key = (service.containers[0], template)
         if key not in self._inspected and self._can_inspect:
             try:
-                shown = query_tool("docker", "inspect", f"--format={template}", "--", key[0])
-                self._inspected[key] = shown.stdout.decode(errors="replace")
+                self._inspected[key] = _inspect(*key)
             except OSError:
                 self._can_inspect = False  # Each further call would wait as long.
         return self._inspected.get(key, "")
@@ -100,6 +128,38 @@ class DockerWalk(WalkPlatform):
     def unfreeze_command(self, service: WalkedService, group: str) -> str:
         is_own = service.containers and not group.endswith(".slice")
         return shlex.join(("docker", "unpause", *service.containers)) if is_own else ""
+
+
+def _read_logs(container: str, since_s: float) -> bytes | None:
+    """Return a container's last lines with their times, or None if Docker rejects the request."""
+    if socket := client.known_socket():
+        query = f"stdout=1&stderr=1&timestamps=1&tail={MAX_LINES}&since={since_s:.3f}"
+        body = _get(socket, container, f"logs?{query}")
+        return body and FrameDecoder().feed(body)
+    options = ("--timestamps", f"--tail={MAX_LINES}", f"--since={since_s:.3f}")
+    result = query_tool("docker", "logs", *options, "--", container)
+    return None if result.returncode else result.stdout + result.stderr
+
+
+def _inspect(container: str, template: str) -> str:
+    """Return what ``docker inspect`` prints for ``_ERROR`` or ``_PORTS``."""
+    if not (socket := client.known_socket()):
+        shown = query_tool("docker", "inspect", f"--format={template}", "--", container)
+        return shown.stdout.decode(errors="replace")
+    try:
+        found = msgspec.json.decode(_get(socket, container, "json") or b"{}", type=_Inspected)
+    except msgspec.DecodeError:
+        return ""
+    bound = (found.host_config.port_bindings or {}).values()
+    ports = "".join(f"port={it.host_port} " for own in bound for it in own or ())
+    return found.state.error if template == _ERROR else ports
+
+
+def _get(socket: str, container: str, route: str) -> bytes | None:
+    target = f"/containers/{quote(container, safe='')}/{route}"
+    limits = (MAX_RESPONSE_BYTES, TOOL_TIMEOUT_S, clock.monotonic_s() + TOOL_TIMEOUT_S)
+    is_found, body = client.request_pinned(Path(real_path(socket)), target, *limits)
+    return body if is_found else None
 
 
 def _output_name(container: str) -> str:
