@@ -4,6 +4,8 @@ A pooler such as PgBouncer gives the server's session to another client after ea
 Every setting is therefore local to the transaction of one statement.
 """
 
+import socket
+import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -27,6 +29,7 @@ _LOCAL_SETTINGS = (
     # Otherwise a database's owner could replace the functions that a superuser's session calls.
     "SET LOCAL search_path = pg_catalog, pg_temp"
 )
+_SSL_REQUEST = (8).to_bytes(4) + (80_877_103).to_bytes(4)
 _TOO_MANY_CONNECTIONS = "53300"
 _DENIED = ("28000", "42501", "3D000")
 _WRONG_PASSWORD = "28P01"  # noqa: S105 - An error code.
@@ -58,14 +61,15 @@ class PostgresConnection:
         is_direct = access.server is not None and not access.config.address
         opened = access.open_socket(login)
         try:
+            if context is None and not login.endpoint.path:
+                opened = _with_offered_tls(opened, login.endpoint.host)
             self._connection = pg8000.native.Connection(
                 login.user or CLIENT_NAME,
                 host=login.endpoint.host,
                 database=database or access.config.database,
                 password=login.password or None,
                 sock=opened,
-                # None uses TLS if the server offers it, as psql does.
-                ssl_context=context or (False if login.endpoint.path else None),
+                ssl_context=context or False,
                 # PgBouncer leaves this name in the session for each client that sends none.
                 application_name=CLIENT_NAME if is_direct else None,
                 startup_params={"client_encoding": "UTF8"},
@@ -127,6 +131,19 @@ class PostgresConnection:
         if self._connection is not None:
             with suppress(*self._errors):
                 self._connection.close()
+
+
+def _with_offered_tls(opened: socket.socket, host: str) -> socket.socket:
+    """Use TLS without verification if the server offers it, as psql does.
+
+    pg8000 can do the same, but it then loads all of the system's certificates for each connection.
+    """
+    opened.sendall(_SSL_REQUEST)
+    if opened.recv(1) != b"S":
+        return opened
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context.wrap_socket(opened, server_hostname=host or None)
 
 
 def _store_error(error: Exception) -> StoreError:

@@ -1,20 +1,28 @@
 """The PostgreSQL collector against a real server."""
 
 import signal
+import ssl
+import subprocess
 import threading
 from contextlib import closing, suppress
+from pathlib import Path
 
 import pg8000.native
 import pytest
 
 from engine.checks.collector import CheckUnavailableError
-from engine.checks.datastores.settings import DatastoreConfig
+from engine.checks.datastores.read.access import locate
+from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.model import CheckedObject, FindingSeverity
-from tests.unit.checks.datastores.servers import OWNER, Monitor, postgres, until
+from engine.integrations.postgres.read.connection import PostgresConnection
+from tests.unit.checks.datastores import servers
+from tests.unit.checks.datastores.servers import AS_OWNER, OWNER, Monitor, postgres, until
 from tests.unit.incidents.mcp_tools.live_shop import live_tools
 from tests.unit.incidents.mcp_tools.recorded_shop import write_recording
 
 pytestmark = pytest.mark.fleet
+WITH_TLS = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
+"""The server that the other tests start is built without TLS."""
 
 
 class Server:
@@ -239,3 +247,34 @@ def test_a_lock_is_replayed_without_the_literals_of_queries(server, monitor):
     server.client("export").run("BEGIN; UPDATE issues SET title = 'Tulip-42x'")
     server.start_waiting("UPDATE issues SET title = 'Tulip-42x'")
     until(lambda: "database.blocked" in {it.check for it in monitor.replayed("Tulip-42x")})
+
+
+@pytest.mark.skipif(not WITH_TLS, reason="needs Debian's PostgreSQL")
+def test_tls_is_used_once_it_is_offered_without_loading_any_certificates(monkeypatch):
+    monkeypatch.setattr(servers, "postgres_bin_directory", lambda: WITH_TLS[-1].parent)
+    with postgres() as (process, port), closing((server := Server(process, port)).admin):
+        server.admin.run("CREATE ROLE monitor LOGIN PASSWORD 'made-up'")
+        monkeypatch.delattr(ssl.SSLContext, "load_default_certs")
+        monkeypatch.setenv("MONITOR_PASSWORD", "made-up")
+        config = DatastoreConfig(
+            type=StoreType.POSTGRES,
+            address=f"127.0.0.1:{port}",
+            user="monitor",
+            password_env="MONITOR_PASSWORD",
+            database="postgres",
+        )
+
+        def uses_tls():
+            access = locate("db", StoreType.POSTGRES, config, (), None, 0)
+            with closing(PostgresConnection(access, access.account_logins()[0])) as session:
+                return session.query("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()")[0][
+                    0
+                ]
+
+        assert not uses_tls()
+        request = "openssl req -x509 -nodes -subj /CN=db -keyout server.key -out server.crt"
+        data = Path(server.admin.run("SHOW data_directory")[0][0])
+        subprocess.run(request.split(), check=True, capture_output=True, cwd=data, **AS_OWNER)
+        server.admin.run("ALTER SYSTEM SET ssl = on")
+        server.admin.run("SELECT pg_reload_conf()")
+        until(uses_tls)
