@@ -2,13 +2,17 @@
 
 from collections.abc import Collection, Hashable
 
-MIN_GAP_MS, REPEAT_MS, MAX_GAP_MS, MAX_GAP_WITH_CAUSE_MS = 1_000, 3_000, 60_000, 15_000
+MIN_GAP_MS, REPEAT_MS, MAX_GAP_MS = 1_000, 3_000, 60_000
+MAX_GAP_WITH_CAUSE_MS = 15_000
+"""The longest pause that the CPU time of a walk can cause while its budget lasts."""
 REST_FACTOR = 8
 """Once a cause is known and the inputs stay the same, the pause after a walk is at least this many times its CPU time."""
 BURST_MS = 8_000
 """The CPU time that the walks may use at once after a new symptom."""
 BUDGET_PERMILLE = 20
 """The share of one core that they may use afterwards. One walk in ``MAX_GAP_MS`` is always allowed."""
+SEARCH_MS = 45_000
+"""How long walks that find no cause stay frequent although their inputs are the same."""
 ABSENT_MS = 10_000
 """A symptom that returns after this time is a new one."""
 
@@ -50,10 +54,12 @@ class WalkSchedule:
             return waited_ms >= MAX_GAP_MS
         if is_incomplete or inputs != self._inputs:
             return waited_ms >= MIN_GAP_MS
-        rest_ms = max(REPEAT_MS, (now_ms - self._changed_ms) // 6)
-        if not has_cause:  # The next request may log the error that leads to it.
-            return waited_ms >= min(MAX_GAP_MS, rest_ms)
-        return waited_ms >= min(MAX_GAP_WITH_CAUSE_MS, max(rest_ms, REST_FACTOR * self._cpu_ms))
+        unchanged_ms = self._ended_ms - self._changed_ms
+        if has_cause:  # Each pause is as long as all earlier ones with these inputs together.
+            rest_ms = max(unchanged_ms, min(MAX_GAP_WITH_CAUSE_MS, REST_FACTOR * self._cpu_ms))
+        else:  # The next request may log the error that leads to the cause.
+            rest_ms = max(unchanged_ms // 5, unchanged_ms - SEARCH_MS)
+        return waited_ms >= min(MAX_GAP_MS, max(REPEAT_MS, rest_ms))
 
     def record(
         self,

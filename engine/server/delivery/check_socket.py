@@ -135,7 +135,7 @@ async def follow_checks(
     While any service is suspected (``suspects``), the checks are asked to collect more detailed data.
     """
     source = register.add(SOURCE_NAME, round(1_000 * REPORT_INTERVAL_S))
-    decoder = msgspec.json.Decoder(CheckReport)
+    decoder, suspected = msgspec.json.Decoder(CheckReport), set[str]()
     while True:
         try:
             reader, writer = await call_socket(path, MAX_REPORT_BYTES)
@@ -145,9 +145,11 @@ async def follow_checks(
                         report = decoder.decode(await reader.readuntil())
                     source.spoke(clock.unix_ms())
                     see(ChecksObservation(clock.unix_ms(), report))
-                    if suspects():
+                    before, suspected = suspected, set(suspects())
+                    if suspected:
                         writer.write(b"\n")
-                    if has_new_exception():
+                    # A second incident needs a walk of its own, however far those of the first are apart.
+                    if has_new_exception() or (before and suspected - before):
                         writer.write(PROBE_REQUEST)
             finally:
                 writer.close()

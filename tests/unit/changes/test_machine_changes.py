@@ -141,6 +141,15 @@ def test_a_subject_is_read_seldom_while_nothing_is_wrong():
     assert len(calls) == 2
 
 
+def test_a_listing_is_repeated_only_for_a_new_or_unknown_version():
+    calls, versions = [], iter([7, 7, 7, 8, None, None])
+    observer = ListingObserver(
+        subjects.FIREWALL, lambda: calls.append(1) or [str(len(calls))], lambda: next(versions)
+    )
+    readings = [observer.read(CheckContext(now_ms=it, deep=True), {}) for it in range(6)]
+    assert [int(it.parts[0].content) for it in readings] == [1, 1, 1, 2, 3, 4]
+
+
 def test_the_first_cron_job_is_a_change_whose_secrets_are_masked(machine):
     observer = machine.start(FileObserver("jobs", subjects.JOB_FILES, str(machine.root)))
     machine.write(

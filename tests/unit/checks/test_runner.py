@@ -4,7 +4,14 @@ import threading
 import msgspec
 import pytest
 
-from engine.checks.collector import CheckUnavailableError, Collector, CollectorResult
+from engine.checks.collector import (
+    CheckContext,
+    CheckUnavailableError,
+    Collector,
+    CollectorResult,
+    ServiceTarget,
+)
+from engine.checks.host.read import dns
 from engine.checks.model import CheckedObject, CheckFinding, CollectorStatus, FindingSeverity
 from engine.checks.runner import CheckScheduler
 from engine.checks.tracking import ReportBuilder
@@ -142,6 +149,33 @@ def test_a_client_with_a_suspect_triggers_deep_collection_and_receives_the_findi
 
     asyncio.run(scenario())
     assert seen[-1].report.findings[0].summary == "/ is full"
+
+
+async def test_a_further_suspect_changes_the_inputs_of_a_walk(tmp_path):
+    disks, seen, suspects = Scripted(), [], {"db"}
+    disks.deep_interval_s = 0.01
+    scheduler, path = scheduler_of(disks), tmp_path / "checks.sock"
+    async with serve_check_socket(path, scheduler):
+        client = follow_checks(path, seen.append, SystemClock(), SourceRegister(), suspects.copy)
+        tasks = [asyncio.create_task(it) for it in (scheduler.run(), client)]
+        await until(lambda: len(seen) > 1 and disks.contexts and disks.contexts[-1].deep)
+        marker = disks.contexts[-1].event_marker
+        suspects.add("shop")
+        await until(lambda: disks.contexts[-1].event_marker != marker)
+        assert disks.contexts[-1].deep
+        for task in tasks:
+            task.cancel()
+
+
+def test_a_process_without_host_names_is_not_read_at_each_interval(monkeypatch):
+    asked = []
+    monkeypatch.setattr(dns, "_hosts_of", lambda pid: asked.append(pid) or {})
+    collector = dns.DnsCollector()
+    for now_ms, pid in ((0, 7), (3_000, 7), (6_000, 8), (6_000 + dns.RETRY_NAMELESS_MS, 8)):
+        collector.collect(
+            CheckContext(now_ms=now_ms, services=(ServiceTarget(name="db", pids=(pid,)),))
+        )
+    assert asked == [7, 8, 8]
 
 
 def test_a_failing_lookup_of_the_services_does_not_end_the_process():

@@ -58,3 +58,20 @@ def test_an_expensive_walk_without_a_cause_is_soon_repeated():
 def test_a_clock_that_is_set_back_does_not_stop_the_walks():
     walk_times(schedule := WalkSchedule(), lambda _: 0, span_ms=5_000)
     assert schedule.is_due(START_MS - HOUR_MS, {"shop"}, 0, has_cause=True)
+
+
+def test_walks_with_the_same_inputs_become_rare_and_a_change_ends_that():
+    times = walk_times(WalkSchedule(), lambda it: it >= 600_000, span_ms=605_000)
+    assert len([it for it in times if it < 120_000]) <= 6
+    assert len([it for it in times if 120_000 <= it < 600_000]) <= 8
+    assert any(600_000 <= it <= 602_000 for it in times)
+
+
+def test_the_search_for_a_cause_slows_down_after_a_minute():
+    schedule, times = WalkSchedule(), []
+    for at_ms in range(0, 300_000, 500):
+        if schedule.is_due(START_MS + at_ms, {"shop"}, 0, has_cause=False):
+            schedule.record(START_MS + at_ms, 100, 100, {"shop"}, 0)
+            times.append(at_ms)
+    assert len([it for it in times if it < 45_000]) >= 10
+    assert len([it for it in times if it >= 90_000]) <= 4

@@ -8,7 +8,9 @@ from engine.host import files, identity
 from engine.host.as_user import SYSTEM_PATH
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
+from engine.host.netlink import nftables_generation
 from engine.host.processes import proc_text
+from engine.host.readings import is_real
 
 TOOL_TIMEOUT_S = 2.0
 
@@ -57,6 +59,14 @@ def has_legacy_tables(pid: int, version: int) -> bool:
     """Check whether the legacy iptables have any table. Listing them otherwise would load their modules."""
     name = "ip_tables_names" if version == 4 else "ip6_tables_names"
     return bool(proc_text(pid or "self", f"net/{name}"))
+
+
+def firewall_version() -> int | None:
+    """Return a number that changes with this machine's rules, or None if only a listing shows that."""
+    if is_real() and not (would_load_nftables() or any(has_legacy_tables(0, it) for it in (4, 6))):
+        with suppress(OSError):
+            return nftables_generation()
+    return None
 
 
 def firewall_lines() -> list[str] | None:

@@ -11,7 +11,7 @@ from engine.changes.machine import subjects
 from engine.changes.machine.listings import mount_lines, without_comments
 from engine.changes.observer import ContentFormat, Observer, Part, PartsReading
 from engine.changes.read.files import FileSignature, digest_text, signature_of
-from engine.changes.read.machine.firewall import firewall_lines
+from engine.changes.read.machine.firewall import firewall_lines, firewall_version
 from engine.changes.read.machine.listing import FileSearch
 from engine.checks.collector import CheckContext
 from engine.checks.host.read import proc
@@ -46,13 +46,22 @@ class _SubjectObserver(Observer):
 class ListingObserver(_SubjectObserver):
     """Compares a subject that is one list of lines, such as the mounts."""
 
-    def __init__(self, name: str, lines: Callable[[], Sequence[str] | None]) -> None:
-        """``lines`` returns None if the subject cannot be read."""
+    def __init__(
+        self,
+        name: str,
+        lines: Callable[[], Sequence[str] | None],
+        version: Callable[[], int | None] = lambda: None,
+    ) -> None:
+        """``lines`` returns None if the subject cannot be read. It is called once for each ``version``."""
         super().__init__(name)
-        self._lines = lines
+        self._lines, self._version = lines, version
+        self._listed: tuple[int | None, Sequence[str] | None] = (None, None)
 
     def _read(self, known: Mapping[PartKey, Part]) -> PartsReading:
-        if (lines := self._lines()) is None:
+        version, lines = self._version(), self._listed[1]
+        if version is None or version != self._listed[0] or lines is None:
+            self._listed = (version, lines := self._lines())
+        if lines is None:
             return PartsReading()
         return PartsReading(parts=(_part(ChangeKind.OTHER, self.name, lines),), is_complete=True)
 
@@ -135,7 +144,7 @@ def subject_observers() -> list[Observer]:
     """Return the observers of this machine that need no knowledge of its services."""
     return [
         ListingObserver(subjects.MOUNTS, _read_mounts),
-        ListingObserver(subjects.FIREWALL, firewall_lines),
+        ListingObserver(subjects.FIREWALL, firewall_lines, firewall_version),
         FileObserver(subjects.NAME_RESOLUTION, subjects.RESOLVER_FILES),
         FileObserver(subjects.SCHEDULED_JOBS, subjects.JOB_FILES),
         LanguagePackageObserver(),

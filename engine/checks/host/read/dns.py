@@ -17,6 +17,8 @@ from engine.host.users import process_user
 
 MAX_SERVICES = 64
 QUERY_TIMEOUT_S = 2.5
+RETRY_NAMELESS_MS = 60_000
+"""How long a process whose variables have no host name is left out. It may execute another program."""
 RETRY_UNUSED_MS = 600_000
 """How often a name that has never resolved is looked up again. Each attempt may wait for a timeout."""
 
@@ -35,6 +37,8 @@ class DnsCollector(Collector):
         self._lasting = LastingFindings(critical_ms=2_000, warning_ms=60_000)
         self._resolved: set[tuple[str, str]] = set()
         self._unused: dict[tuple[str, str], tuple[int, NameLookup]] = {}
+        self._nameless: dict[int, int] = {}
+        """When each process was found to have no host name in its variables."""
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Look up the names of all running services, each service in a thread of its own."""
@@ -43,6 +47,12 @@ class DnsCollector(Collector):
         names = {it.name for it in context.services}
         self._resolved = {key for key in self._resolved if key[0] in names}
         self._unused = {key: it for key, it in self._unused.items() if key[0] in names}
+        self._nameless = {
+            pid: at_ms
+            for pid, at_ms in self._nameless.items()
+            if 0 <= context.now_ms - at_ms < RETRY_NAMELESS_MS
+        }
+        running = [it for it in running if it.pids[0] not in self._nameless]
         lookups: list[NameLookup] = []
         denied: list[str] = []
 
@@ -92,7 +102,9 @@ class DnsCollector(Collector):
 
     def _look_up(self, service: ServiceTarget, now_ms: int) -> Iterator[NameLookup]:
         pid = service.pids[0]
-        for variable, host in _hosts_of(pid).items():
+        if not (hosts := _hosts_of(pid)):
+            self._nameless[pid] = now_ms
+        for variable, host in hosts.items():
             key = (service.name, variable)
             asked_ms, known = self._unused.get(key, (0, None))
             if known is None or known.host != host or now_ms - asked_ms >= RETRY_UNUSED_MS:
