@@ -139,7 +139,7 @@ if TYPE_CHECKING:
 SHOW_EVERY_S = 0.1
 """Interval between UI states. The hub sends nothing if nothing has changed."""
 UNWATCHED_STATE_EVERY_S = 1.0
-"""The same for an active engine without a UI client, an open incident or a recent ledger entry."""
+"""The same for an active engine without a UI client or a recent ledger entry."""
 IDLE_STATE_EVERY_S = 4.0
 """Interval between states, and between reports to the notifier, while the engine is idle."""
 BUSY_AFTER_ENTRY_MS = 5_000
@@ -412,16 +412,17 @@ class Engine:
         self._notifying.set()
         current_scheduler().keep_active(BUSY_AFTER_ENTRY_MS / 1_000)
 
-    async def _pause(
-        self, entry: asyncio.Event, busy_s: float, *, is_watched: bool = False
-    ) -> None:
-        """Wait ``busy_s`` while something happens, and otherwise for ``entry`` or a slower tick."""
-        is_busy = self._council.open_incidents or self._clock.monotonic_ns() < self._busy_until_ns
-        if is_watched or is_busy:
+    async def _pause(self, entry: asyncio.Event, busy_s: float, client_hz: int = 0) -> None:
+        """Wait ``busy_s`` after a ledger entry, and otherwise for ``entry`` or a slower tick.
+
+        ``client_hz`` is the rate of the fastest UI client. States between its updates would be lost.
+        """
+        if client_hz * busy_s >= 1 or self._clock.monotonic_ns() < self._busy_until_ns:
             await asyncio.sleep(busy_s)
             entry.clear()
         else:
-            await current_scheduler().wait(entry, UNWATCHED_STATE_EVERY_S, IDLE_STATE_EVERY_S)
+            interval_s = 1 / client_hz if client_hz else UNWATCHED_STATE_EVERY_S
+            await current_scheduler().wait(entry, interval_s, IDLE_STATE_EVERY_S)
 
     def _fold(self, entry: LedgerEntry, received_ms: int) -> Sequence[StateEvent]:
         fleet = self._council.manifest
@@ -670,7 +671,8 @@ class Engine:
             quoting = self._evidence.in_state(self._incident_logs.in_state(self._shown))
             hub.publish(self._screen.with_briefs(quoting, self._change_views.recent))
             self._sightings.see(self._shown, self._clock.monotonic_ns(), is_idle=scheduler.is_idle)
-            await self._pause(self._showing, SHOW_EVERY_S, is_watched=bool(hub.connections))
+            client_hz = max((it.pace.wanted for it in hub.screens), default=0)
+            await self._pause(self._showing, SHOW_EVERY_S, client_hz)
 
     def _ledger_notices(self) -> list[str]:
         fault = self._follower.fault

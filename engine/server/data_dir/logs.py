@@ -15,8 +15,8 @@ def rotate_logs(root: Path, sizes: Iterable[tuple[str, int]], most: int = LOG_BY
     """
     cut = []
     for name, size in sizes:
-        kind = kind_of(name)
-        if kind is None or not kind.is_log or size <= most or name.endswith(ROTATED_SUFFIX):
+        kind = kind_of(name) if size > most else None
+        if kind is None or not kind.is_log or name.endswith(ROTATED_SUFFIX):
             continue
         path = root / name
         older = path.with_name(path.name + ROTATED_SUFFIX)
