@@ -5,6 +5,7 @@ import os
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
@@ -21,14 +22,28 @@ def socket_in_network(pid: int, family: int, kind: int, protocol: int = 0) -> so
         return socket.socket(family, kind, protocol)
 
     def create() -> socket.socket:
-        with Path(f"/proc/{pid}/ns/net").open("rb") as namespace:
-            if _LIBC.setns(namespace.fileno(), _CLONE_NEWNET):  # os.setns needs Python 3.12.
-                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-        return socket.socket(family, kind, protocol)
+        _enter(pid)
+        try:
+            return socket.socket(family, kind, protocol)
+        finally:
+            with suppress(
+                OSError
+            ):  # A thread that stayed would keep a deleted container's network.
+                _enter("self")
 
-    # Only the calling thread enters the namespace, and that thread ends here.
-    with ThreadPoolExecutor(1) as thread:
-        return thread.submit(create).result()
+    return _visitor(os.getpid()).submit(create).result()
+
+
+@cache
+def _visitor(_own_pid: int) -> ThreadPoolExecutor:
+    """Return the only thread that enters other namespaces. A forked child has none of its parent's."""
+    return ThreadPoolExecutor(1, "network")
+
+
+def _enter(pid: int | str) -> None:
+    with Path(f"/proc/{pid}/ns/net").open("rb", buffering=0) as namespace:
+        if _LIBC.setns(namespace.fileno(), _CLONE_NEWNET):  # os.setns needs Python 3.12.
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 def _network_of(pid: int | str) -> int:

@@ -11,7 +11,7 @@ BURST_MS = 8_000
 """The CPU time that the walks may use at once after a new symptom."""
 BUDGET_PERMILLE = 20
 """The share of one core that they may use afterwards. One walk in ``MAX_GAP_MS`` is always allowed."""
-SEARCH_MS = 45_000
+SEARCH_MS = 30_000
 """How long walks that find no cause stay frequent although their inputs are the same."""
 ABSENT_MS = 10_000
 """A symptom that returns after this time is a new one."""

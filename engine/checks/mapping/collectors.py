@@ -41,7 +41,7 @@ class MapCollector(Collector):
     checks = (UNRESPONSIVE.id,)
     interval_s, deep_interval_s = INTERVAL_S, DEEP_INTERVAL_S
     timeout_s = 20.0
-    runs_first = True
+    runs_first = is_expensive = True
 
     def __init__(
         self,

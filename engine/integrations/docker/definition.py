@@ -23,7 +23,7 @@ MAX_COMPOSE_BYTES = 1 << 20
 
 async def _read(binding: Docker | Compose) -> Definition:
     name = binding.container if isinstance(binding, Docker) else (await _containers(binding))[0]
-    socket = await client.local_socket()
+    socket = client.known_socket()
     printed = await (
         inspect_at(socket, [name]) if socket else query_output("docker", "inspect", name)
     )
@@ -57,7 +57,7 @@ async def _is_undefined(
 
 
 async def _names_and_ids() -> tuple[str, list[str]]:
-    if socket := await client.local_socket():
+    if socket := client.known_socket():
         rows = [it.split("\t") for it in (await list_at(socket)).splitlines()]
         return " ".join(it[1] for it in rows), [it[0] for it in rows]
     names = await query_output("docker", "ps", "--all", "--format={{.Names}}")
@@ -79,7 +79,7 @@ def _defining(binding: Compose, files: Sequence[str]) -> tuple[str, ...]:
 
 async def _containers(binding: Compose) -> list[str]:
     labels = (f"project={binding.project}", f"service={binding.service}")
-    if socket := await client.local_socket():
+    if socket := client.known_socket():
         query = {"all": "1", "filters": {"label": [f"{COMPOSE}{it}" for it in labels]}}
         listed = await client.get(socket, "/containers/json", query)
         return [str(it["Id"]) for it in msgspec.json.decode(listed, type=list[dict[str, Any]])]

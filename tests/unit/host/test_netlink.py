@@ -5,13 +5,21 @@ import shutil
 import socket
 import subprocess
 import sys
+import threading
 from contextlib import ExitStack, suppress
+from pathlib import Path
 
 import pytest
 
 from engine.core.procfs.tcp import TcpState, parse_tcp_sockets
 from engine.host import netlink, procfs
 
+LISTENS = """
+import socket
+server = socket.create_server(("0.0.0.0", 8123))
+print(flush=True)
+input()
+"""
 GENERATIONS = """
 import subprocess
 from engine.host.netlink import nftables_generation
@@ -54,6 +62,20 @@ def test_the_text_tables_are_read_if_the_kernel_rejects_the_query(ports, monkeyp
     monkeypatch.setattr(netlink, "_BY_FAMILY", 99)
     assert len(own(procfs.read_tcp_sockets("self"), ports)) == 3 * len(ports)
     assert ports <= procfs.read_listening_ports("self")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can enter another network")
+def test_one_thread_reads_another_network_and_leaves_it_again(monkeypatch):
+    monkeypatch.delattr(procfs, "_tcp_lines")
+    command = ["unshare", "--net", sys.executable, "-c", LISTENS]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
+        other.stdout.readline()
+        assert procfs.read_listening_ports(other.pid) == {8123}
+        monkeypatch.delattr(threading.Thread, "start")
+        assert [it.local.port for it in procfs.read_tcp_sockets(other.pid)] == [8123]
+        networks = {it.readlink() for it in Path("/proc/self/task").glob("*/ns/net")}
+        assert networks == {Path("/proc/self/ns/net").readlink()}
+        other.communicate(b"\n")
 
 
 @pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("nft"), reason="needs root and nft")

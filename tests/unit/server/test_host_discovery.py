@@ -152,6 +152,7 @@ def host(tmp_path, monkeypatch):
     host = Host(tmp_path)
     monkeypatch.setattr(host_scanner, "list_services", host.list_services)
     monkeypatch.setattr(definitions, "query_tool", host.query_tool)
+    monkeypatch.setattr("engine.integrations.docker.client.known_socket", str)
     return host
 
 

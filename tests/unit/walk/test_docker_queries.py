@@ -1,10 +1,17 @@
 """One walk starts ``docker`` only once for each question, and stops asking a daemon that hangs."""
 
+import pytest
+
 from engine.host.local import ProgramOutput
 from engine.integrations.docker import walk
 from engine.walk.model import WalkedService
 
 STOPPED = [WalkedService(name=it, is_running=False, containers=(it,)) for it in ("web", "db")]
+
+
+@pytest.fixture(autouse=True)
+def without_a_socket(monkeypatch):
+    monkeypatch.setattr(walk.client, "known_socket", str)
 
 
 def test_a_stopped_containers_definition_is_read_once(monkeypatch):

@@ -67,11 +67,11 @@ def test_walks_with_the_same_inputs_become_rare_and_a_change_ends_that():
     assert any(600_000 <= it <= 602_000 for it in times)
 
 
-def test_the_search_for_a_cause_slows_down_after_a_minute():
+def test_the_search_for_a_cause_slows_down_after_half_a_minute():
     schedule, times = WalkSchedule(), []
     for at_ms in range(0, 300_000, 500):
         if schedule.is_due(START_MS + at_ms, {"shop"}, 0, has_cause=False):
             schedule.record(START_MS + at_ms, 100, 100, {"shop"}, 0)
             times.append(at_ms)
-    assert len([it for it in times if it < 45_000]) >= 10
-    assert len([it for it in times if it >= 90_000]) <= 4
+    assert len([it for it in times if it < 30_000]) >= 8
+    assert len([it for it in times if it >= 60_000]) <= 5

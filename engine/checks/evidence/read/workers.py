@@ -76,6 +76,8 @@ class WorkerReader:
         self._owners: dict[int, str] = {}
         self.pids: dict[str, dict[int, str]] = {}
         """By service: each process, parents first, with its container or an empty string."""
+        self.sockets: dict[int, set[int]] = {}
+        """The inodes of each process's sockets."""
         mains = {pid for it in services for pid in it.pids}
         for service in services:
             found = [
@@ -85,7 +87,8 @@ class WorkerReader:
             ]
             self.pids[service.name] = dict(found[:MAX_PROCESSES])
             for pid in self.pids[service.name]:
-                self._owners |= dict.fromkeys(socket_inodes(pid), service.name)
+                self.sockets[pid] = set(socket_inodes(pid))
+                self._owners |= dict.fromkeys(self.sockets[pid], service.name)
                 self._network(pid)
 
     def processes(self, service: str) -> tuple[ProcessState, ...]:
@@ -93,6 +96,11 @@ class WorkerReader:
         stats = [it for it in map(read_process_stat, self.pids[service]) if it]
         parents = {it.parent_pid for it in stats}
         return tuple(self._process(it, is_worker=it.pid not in parents) for it in stats)
+
+    def is_client(self, service: str) -> bool:
+        """Check whether any process of ``service`` has a connection to a server."""
+        networks = ((pid, self._network(pid)) for pid in self.pids[service])
+        return any(self._peer(network, it) for pid, network in networks for it in self.sockets[pid])
 
     def _network(self, pid: int) -> _Network:
         if (key := network_of(pid)) not in self._networks:

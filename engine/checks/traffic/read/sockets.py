@@ -13,7 +13,7 @@ from engine.checks.traffic.read.processes import read_listeners
 from engine.checks.traffic.read.tcp_sockets import read_tcp_sockets
 from engine.checks.traffic.sockets import BROKER_PORTS, TcpSocket, awaited_peer
 from engine.checks.traffic_readings import PeerWait, ServiceSockets
-from engine.host.processes import network_of, socket_inodes
+from engine.host.processes import network_of
 from engine.topology.peers import Peers
 
 INTERVAL_S = 2.0
@@ -87,7 +87,9 @@ class SocketCollector(Collector):
         reader = WorkerReader(list(tables), str)
         brokers = {it.name for it in tables if it.kind == "redis"}
         for service, table in tables.items():
-            inodes = {it for pid in reader.pids[service.name] for it in socket_inodes(pid)}
+            if not reader.is_client(service.name):
+                continue
+            inodes = {it for pid in reader.pids[service.name] for it in reader.sockets[pid]}
             own = [it for it in table if it.inode in inodes]
             if wait := awaited_peer(service.name, reader.processes(service.name), own, brokers):
                 self._waits[service] = (now_ms, _with_remote_service(wait, peers))

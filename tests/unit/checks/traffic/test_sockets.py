@@ -97,3 +97,9 @@ def test_a_data_store_that_reads_a_request_and_never_answers_owes_a_response() -
         client.send(b"query")
         accepted.recv(5)
         assert read_until(os.getpid(), lambda it: it.owes_response, "postgres").is_accepting
+
+
+def test_the_workers_of_a_service_that_calls_no_server_are_not_examined(monkeypatch) -> None:
+    monkeypatch.delattr("engine.checks.evidence.read.workers.WorkerReader.processes")
+    with service(0, 0) as (pid, port), socket.create_connection(("127.0.0.1", port)):
+        assert read_until(pid, lambda it: it.listens).waits_for is None
