@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack
-from typing import Any, NamedTuple, Protocol
+from typing import Any, ClassVar, NamedTuple, Protocol
 
 from engine.consensus.cluster.fleet_manifest import WatchedNamespace
 from engine.core.integrations import ExtensionPoint
@@ -28,10 +28,8 @@ class Candidate(NamedTuple):
 class WorkloadScope(Protocol):
     """One table of the settings that selects workloads."""
 
-    @property
-    def platform(self) -> str:
-        """The name of the integration."""
-        ...
+    platform: ClassVar[str]
+    """The name of the integration."""
 
     @property
     def watched(self) -> tuple[WatchedNamespace, ...]:

@@ -164,7 +164,7 @@ def request_pinned(
                     raise OSError(errno.EMSGSIZE, "Docker's response is too large or too slow")
     finally:
         os.close(handle)
-    return data[9:12] == b"200", bytes(data.partition(b"\r\n\r\n")[2])
+    return data.startswith(b"200", 9), bytes(data.partition(b"\r\n\r\n")[2])
 
 
 def _encode_request(target: str, body: bytes | None = None) -> bytes:
