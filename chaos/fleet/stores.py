@@ -200,7 +200,7 @@ class ShopPostgres:
 
     async def add_monitor(self) -> StoredAccount:
         """Create the monitoring account that ``connect`` would create, with the right to end sessions."""
-        account = StoredAccount(StoreType("postgres"), ACCOUNT_NAME, secrets.token_urlsafe(24))
+        account = StoredAccount(StoreType.POSTGRES, ACCOUNT_NAME, secrets.token_urlsafe(24))
         verifier = encode_password(account.type, account.password, secrets.token_bytes(16))
         statements = (*creation_statements(account.type, verifier), signal_statement(account.type))
         connection = await self.connect()

@@ -11,9 +11,15 @@ from engine.core.integrations import integrations, integrations_with
 class StoreType(StrEnum):
     """A supported data store: each integration with a ``store.py``. A fork counts as its original."""
 
-    _ignore_ = "name_of_store"
-    for name_of_store in integrations_with("store"):
-        vars()[name_of_store.upper()] = name_of_store
+    _ignore_ = "further"
+    POSTGRES = "postgres"
+    MYSQL = "mysql"
+    REDIS = "redis"
+    RABBITMQ = "rabbitmq"
+    PGBOUNCER = "pgbouncer"
+    for further in integrations_with("store"):
+        if further.upper() not in vars():
+            vars()[further.upper()] = further
 
 
 PRODUCT_NAMES = {it: integrations()[it].title for it in StoreType}

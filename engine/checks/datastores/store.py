@@ -58,7 +58,7 @@ class Store(msgspec.Struct, frozen=True):
 
     def sql(self, postgres: str, mysql: str = "") -> str:
         """Return the shell command that runs the statement in this store's dialect."""
-        if self.type == "postgres":
+        if self.type is StoreType.POSTGRES:
             return self.command("-c", postgres)
         return self.command("-e", mysql)
 

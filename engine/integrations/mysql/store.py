@@ -22,7 +22,7 @@ _USERS = (f"'{ACCOUNT_NAME}'@'localhost'", f"'{ACCOUNT_NAME}'@'127.0.0.1'")
 class MysqlDriver(StoreDriver):
     """MySQL 8 and later, and MariaDB 10.5 and later."""
 
-    type = StoreType("mysql")
+    type = StoreType.MYSQL
     negotiates_tls = True
     is_sql = True
     locks_accounts = True

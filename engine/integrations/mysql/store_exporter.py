@@ -9,7 +9,7 @@ class MysqlChecks(SqlChecks):
     """The checks of MySQL and MariaDB."""
 
     name = "mysqld_exporter"
-    type = StoreType("mysql")
+    type = StoreType.MYSQL
     client = "mysql"
     anchors = ("mysql_up",)
     checks = SQL_CHECKS

@@ -20,7 +20,7 @@ from engine.integrations.pgbouncer.read.collector import (
 class PgbouncerDriver(StoreDriver):
     """PgBouncer. Its users are in its configuration files, so no account is created."""
 
-    type = StoreType("pgbouncer")
+    type = StoreType.PGBOUNCER
     negotiates_tls = True
     access_hint = "a user in PgBouncer's stats_users"
     identifies_owner = True

@@ -27,7 +27,7 @@ SCRAM_ITERATIONS = 4_096
 class PostgresDriver(StoreDriver):
     """PostgreSQL 12 and later."""
 
-    type = StoreType("postgres")
+    type = StoreType.POSTGRES
     negotiates_tls = True
     is_sql = True
     identifies_owner = True

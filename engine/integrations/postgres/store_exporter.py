@@ -13,7 +13,7 @@ class PostgresChecks(SqlChecks):
     """The checks of PostgreSQL."""
 
     name = "postgres_exporter"
-    type = StoreType("postgres")
+    type = StoreType.POSTGRES
     client = "psql"
     anchors = ("pg_up", "pg_stat_activity_count", "pg_settings_max_connections")
     checks = (*SQL_CHECKS, sessions.LONG_TRANSACTION, retention.SLOT, retention.WRAPAROUND)

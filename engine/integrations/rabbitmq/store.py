@@ -25,7 +25,7 @@ _OTHER_PORTS = frozenset({1883, 4369, 5552, 5671, 5672, 15674, 15675, 15692, 256
 class RabbitmqDriver(StoreDriver):
     """RabbitMQ with its management plugin."""
 
-    type = StoreType("rabbitmq")
+    type = StoreType.RABBITMQ
     api_hint = "has no management API"
     api_remedy = "Run `rabbitmq-plugins enable rabbitmq_management`. If the plugin is enabled"
     statement_tool = "rabbitmqctl"

@@ -22,7 +22,7 @@ _COMMANDS = "+ping +info +select +scan +scard +smembers +llen +lindex +slowlog|g
 class RedisDriver(StoreDriver):
     """Redis and the servers that speak its protocol."""
 
-    type = StoreType("redis")
+    type = StoreType.REDIS
     is_open_by_default = True
 
     def collectors(

@@ -24,7 +24,7 @@ class RedisChecks(StoreChecks):
     """The checks of Redis and Valkey."""
 
     name = "redis_exporter"
-    type = StoreType("redis")
+    type = StoreType.REDIS
     client = "redis-cli"
     anchors = ("redis_up",)
     checks = (

@@ -104,7 +104,7 @@ WHERE TABLE_SCHEMA NOT IN {_SYSTEM_SCHEMAS} AND AUTO_INCREMENT > 100 LIMIT {MAX_
 class MysqlCollector(SqlCollector[MysqlConnection]):
     """Reads the sessions, locks, replication and keys of one MySQL or MariaDB server."""
 
-    type = StoreType("mysql")
+    type = StoreType.MYSQL
     permission = (
         "PROCESS, REPLICATION CLIENT (SLAVE MONITOR in MariaDB) and REFERENCES on *.*, and SELECT "
         "on performance_schema.*"

@@ -51,7 +51,7 @@ class Console(PostgresConnection):
 class PgbouncerCollector(StoreCollector[Console]):
     """Reads the pools of one PgBouncer, and the clients that hold their connections."""
 
-    type = StoreType("pgbouncer")
+    type = StoreType.PGBOUNCER
     permission = POOL_EXHAUSTED.permission
     checks = (POOL_EXHAUSTED.id,)
 
@@ -184,10 +184,10 @@ class Poolers(PoolerSource):
 
     def read(self, context: CheckContext) -> PoolerReading:
         """Read every pooler that runs as a service or that the settings name."""
-        names = {name for name, it in self._settings.items() if it.type is StoreType("pgbouncer")}
+        names = {name for name, it in self._settings.items() if it.type is StoreType.PGBOUNCER}
         for service in context.services:
             server = find_server(service, context.services)
-            if server is not None and server.type is StoreType("pgbouncer"):
+            if server is not None and server.type is StoreType.PGBOUNCER:
                 names.add(service.name)
         for name in self._collectors.keys() - names:
             self._collectors.pop(name).close()

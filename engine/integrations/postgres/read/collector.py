@@ -167,7 +167,7 @@ class _Background(msgspec.Struct, frozen=True):
 class PostgresCollector(SqlCollector[PostgresConnection]):
     """Reads the sessions, locks, replication and counters of one PostgreSQL server."""
 
-    type = StoreType("postgres")
+    type = StoreType.POSTGRES
     permission = "a role that is a member of pg_monitor"
     checks = tuple(it.id for it in (*DATABASE_CHECKS, PRIMARY_LOST, SLOT, ARCHIVING, WRAPAROUND))
 

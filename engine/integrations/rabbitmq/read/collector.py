@@ -133,7 +133,7 @@ class ManagementApi:
 class RabbitmqCollector(StoreCollector[ManagementApi]):
     """Reads the alarms and the queues of one RabbitMQ cluster."""
 
-    type = StoreType("rabbitmq")
+    type = StoreType.RABBITMQ
     permission = (
         "a RabbitMQ user with the monitoring tag and empty permissions in each virtual host"
     )

@@ -29,7 +29,7 @@ MAX_LISTED_CLIENTS = 20_000
 class RedisCollector(StoreCollector[RedisConnection]):
     """Reads the memory, persistence, role and clients of one Redis server."""
 
-    type = StoreType("redis")
+    type = StoreType.REDIS
     permission = "a Redis user that may run INFO, PING, SLOWLOG GET and CLIENT LIST"
     checks = tuple(it.id for it in REDIS_CHECKS)
 

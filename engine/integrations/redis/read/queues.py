@@ -53,7 +53,7 @@ class _Queue(msgspec.Struct, frozen=True, order=True):
 class RedisQueueCollector(StoreCollector[RedisConnection]):
     """Reads the length and the progress of the job queues in one Redis server."""
 
-    type = StoreType("redis")
+    type = StoreType.REDIS
     permission = "a Redis user that may run SCAN, SCARD, SMEMBERS, LLEN, LINDEX and CLIENT LIST"
     checks = tuple(it.id for it in QUEUE_CHECKS)
 
