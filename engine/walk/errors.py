@@ -63,7 +63,7 @@ _NOT_SERVED = re.compile(
 )
 """A line about a URL that does not exist. The visitor has chosen the other words in it."""
 _UNRESOLVED = re.compile(
-    r"(?i)name or service not known|name resolution|ENOTFOUND|EAI_AGAIN|getaddrinfo|no such host"
+    r"(?i)name or service not known|name resolution|\bENOTFOUND|EAI_AGAIN|getaddrinfo|no such host"
     r"|could not (?:translate|resolve) host|host not found|could not be resolved|UnknownHost"
     r"|unknown (?:mysql )?server host"
 )
@@ -91,10 +91,10 @@ _ERROR_NUMBERS = (
         errno.EADDRINUSE,
         r"address already in use|EADDRINUSE|connection in use|port (?:\d+ )?(?:is )?(?:already )?in use",
     ),
-    (errno.EROFS, r"read-?only file system|EROFS"),
+    (errno.EROFS, r"read-?only file system|\bEROFS\b"),
     (errno.ENOSPC, r"no space left|ENOSPC|quota exceeded"),
-    (errno.EACCES, r"permission denied|EACCES|not permitted|not (?:readable|writable)"),
-    (errno.ENOENT, r"no such file|ENOENT|not found|cannot find|does not exist|failed opening"),
+    (errno.EACCES, r"permission denied|\bEACCES\b|not permitted|not (?:readable|writable)"),
+    (errno.ENOENT, r"no such file|\bENOENT\b|not found|cannot find|does not exist|failed opening"),
     (errno.ECONNREFUSED, r"connection refused|ECONNREFUSED|can't connect|could not connect"),
     (errno.ETIMEDOUT, r"timed out|ETIMEDOUT|timeout expired"),
 )

@@ -89,3 +89,19 @@ def test_an_error_after_which_a_server_went_on_yields_to_the_fatal_one(progress,
         "FATAL:  could not write to the log: No space left on device",
     ]
     assert unsurvived_first(errors_in(lines), lines)[0].number == first
+
+
+@pytest.mark.parametrize(
+    ("line", "number", "is_unresolved"),
+    [
+        ("FileNotFoundError: [Errno 2] No such file or directory: '/srv/a'", errno.ENOENT, False),
+        ("java.io.FileNotFoundException: /srv/a (Permission denied)", errno.EACCES, False),
+        ("ResourceAccessException: I/O error: Connection refused", errno.ECONNREFUSED, False),
+        ("Error: numberOfShards is invalid", 0, False),
+        ("Errno::EACCES: cannot open /srv/a", errno.EACCES, False),
+        ("Error: querySrv ENOTFOUND db.example.test", 0, True),
+    ],
+)
+def test_the_name_of_an_error_number_counts_only_as_a_whole_word(line, number, is_unresolved):
+    (error,) = errors_in([line])
+    assert (error.number, error.is_unresolved) == (number, is_unresolved)
