@@ -4,7 +4,7 @@ import errno
 import os
 import socket
 import struct
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
 from engine.core.procfs.tcp import TcpSocket, TcpState
 from engine.host.namespaces import socket_in_network
@@ -26,6 +26,15 @@ def diagnostic_socket(pid: int) -> socket.socket:
     return link
 
 
+def response_parts(
+    link: socket.socket, message: bytes, part_bytes: int = 1 << 16
+) -> Iterator[bytes]:
+    """Send a message, and yield the parts of the response. The caller must stop at the last one."""
+    link.send(message)
+    while True:
+        yield link.recv(part_bytes)
+
+
 def socket_rows(link: socket.socket, request: bytes) -> tuple[list[bytes], int]:
     """Return the row of each socket that a request selects, and 0 or the kernel's error number.
 
@@ -33,9 +42,9 @@ def socket_rows(link: socket.socket, request: bytes) -> tuple[list[bytes], int]:
         OSError: The kernel does not answer, or there are too many sockets.
     """
     rows: list[bytes] = []
-    link.send(_message(_BY_FAMILY, _DUMP_REQUEST, request))
+    parts = response_parts(link, _message(_BY_FAMILY, _DUMP_REQUEST, request))
     while len(rows) < MAX_SOCKETS:
-        data, at = link.recv(1 << 16), 0
+        data, at = next(parts), 0
         while at < len(data):
             length, kind = struct.unpack_from("=IH", data, at)
             if kind != _BY_FAMILY:

@@ -10,6 +10,7 @@ import socket
 import time
 from collections.abc import Callable, Container, Iterator
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 
 import structlog
@@ -19,6 +20,7 @@ from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, Service
 from engine.core.process.scheduler import next_tick
 from engine.core.types import ServiceName
 from engine.host.halted import is_stopped, tree_of
+from engine.host.netlink import diagnostic_socket, response_parts
 from engine.host.processes import descriptors_of
 from engine.host.procfs import PROC
 from engine.remediation.actuator.kernel_sockets import (
@@ -48,8 +50,6 @@ PART_BYTES = 1 << 17
 MAX_PARTS = 1_024
 """Limit on the parts of a kernel response, which is about 80,000 connections."""
 KERNEL_TIMEOUT_S = 1.0
-_SOCK_DIAG = 4
-"""``NETLINK_SOCK_DIAG``."""
 
 log = structlog.get_logger()
 
@@ -207,11 +207,9 @@ def _read_unix_sockets() -> Iterator[UnixSocketInfo]:
 
 def _query_kernel(request: bytes) -> Iterator[bytes]:
     """Send ``request`` to the kernel and yield the parts of the response."""
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel:
+    with diagnostic_socket(0) as kernel:
         kernel.settimeout(KERNEL_TIMEOUT_S)
-        kernel.send(request)
-        for _ in range(MAX_PARTS):
-            part = kernel.recv(PART_BYTES)
+        for part in islice(response_parts(kernel, request, PART_BYTES), MAX_PARTS):
             yield part
             if is_last(part):
                 return
