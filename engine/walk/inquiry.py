@@ -120,7 +120,7 @@ class Inquiry:
         )
         yield from self._own_listeners(service)
         for address in service.calls[: 4 * MAX_ADDRESSES] if tests_calls else ():
-            cause = self._test_call(name, address)
+            cause = None if _is_inside(service, address) else self._test_call(name, address)
             # A logged error says more than an address that may be an unused setting.
             yield cause if cause and (cause.services or not own) else None
         if not symptom.is_failing:
@@ -544,6 +544,17 @@ class Inquiry:
             self._idle[service.name] = self._starts.why_no_start(service)
         return self._idle[service.name]
 
+    def _followable(
+        self, service: WalkedService, addresses: Sequence[Address]
+    ) -> Iterator[Address]:
+        """Yield the addresses that the walk can follow, and report the others as not checked."""
+        for address in addresses:
+            if _is_inside(service, address):
+                obstacle = self._system.obstacle(service.name, address)
+                self.steps.append(not_checked(f"{service.name} → {shown(address)}", obstacle))
+            else:
+                yield address
+
     def _test_mentions(self, service: WalkedService, error: LoggedError) -> Cause | None:
         name = service.name
         if error.number == errno.EADDRINUSE:
@@ -553,7 +564,7 @@ class Inquiry:
         sockets = [Address(path=it) for it in error.paths if _SOCKET.search(it)]
         is_absent = error.number in (errno.ECONNREFUSED, errno.ENOENT)
         used = (*service.calls, *(at for it in self._services.values() for at in it.listeners))
-        for mentioned in (*sockets, *error.addresses):
+        for mentioned in self._followable(service, (*sockets, *error.addresses)):
             # The log only selects among the addresses that the system is known to use.
             address = next((it for it in used if is_same(it, mentioned)), None)
             if address is not None and address not in service.listeners:
@@ -577,6 +588,11 @@ class Inquiry:
                 elif cause := self.ask_owner(mentioned) or self.ask_holder(mentioned):
                     return cause
         return self.mentions.paths(name, error)
+
+
+def _is_inside(service: WalkedService, address: Address) -> bool:
+    """Check whether an address is on a remote service's own loopback, and so not on this machine."""
+    return service.is_remote and is_local(address)
 
 
 def _no_listener(subject: CheckedObject, summary: str, services: tuple[str, ...]) -> Cause:

@@ -146,6 +146,8 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """What the other checks have found about it, such as a lock in a database or a flood."""
     definition_command: str = ""
     """The command that prints how its platform starts it."""
+    is_remote: bool = False
+    """Whether it runs outside this machine. Its platform then states its addresses and runs its tests."""
 
 
 class FailedVisits(NamedTuple):

@@ -26,7 +26,7 @@ from engine.topology.model import Site, SystemMap
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
 from engine.walk.model import FailedVisits, Walk, WalkedService
-from engine.walk.read.system import LocalSystem
+from engine.walk.read.remote import FleetSystem
 from engine.walk.visits import failed_visits
 from engine.walk.walker import walk_service, walk_site, walk_visits
 
@@ -51,7 +51,7 @@ def run_walks(
 ) -> Iterator[Walk]:
     """Yield the walk of ``target``. By default, walk everything and yield the walks that find a problem.
 
-    ``requests`` are the visitors' recent requests, and ``reached`` is that of ``LocalSystem``.
+    ``requests`` are the visitors' recent requests, and ``reached`` is that of ``FleetSystem``.
     ``tests_remote`` is that of ``walk_service``. The walks start from the probes of ``collectors``.
 
     Raises:
@@ -68,7 +68,7 @@ def run_walks(
     for collector in collectors:
         probed |= collector.probed if isinstance(collector, SiteCollector) else {}
     machine = _Machine(
-        services, report, probed, requests, LocalSystem(services, TIMEOUT_S, reached)
+        services, report, probed, requests, FleetSystem(services, TIMEOUT_S, reached)
     )
     deadline_s, explained, down_proxies = (
         clock.monotonic_s() + time_limit_s,
@@ -112,7 +112,7 @@ class _Machine:
         report: CheckReport,
         probed: Mapping[str, ProbedSite],
         requests: Sequence[LoggedRequest],
-        system: LocalSystem,
+        system: FleetSystem,
     ) -> None:
         self._services, self._probed, self._system = services, probed, system
         self._sites = report.system_map.sites if report.system_map else ()

@@ -26,7 +26,7 @@ from engine.topology.proxy.model import Address
 from engine.walk.findings import REPRODUCED_CHECKS, reproduced_findings, request_chain, united
 from engine.walk.inquiry import Symptom
 from engine.walk.model import Walk, WalkedService
-from engine.walk.read.system import LocalSystem
+from engine.walk.read.remote import FleetSystem
 from engine.walk.schedule import WalkSchedule
 from engine.walk.walker import walk_service
 
@@ -136,7 +136,7 @@ class WalkCollector(Collector):
             raise CheckUnavailableError(f"no process of {service} is known on its machine")
         with self._taking_turn():
             services, _ = walk_inputs(state.services, state.report, state.collectors)
-            system = LocalSystem(services, HANG_TIMEOUT_S, self._reached)
+            system = FleetSystem(services, HANG_TIMEOUT_S, self._reached)
             symptom = Symptom(is_failing, is_timeout, span_s=HOP_SPAN_S * is_failing)
             return walk_service(service, services, system, symptom, tests_remote=not is_failing)
 

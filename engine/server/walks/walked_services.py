@@ -51,7 +51,7 @@ def monitored_services(
     settings: EngineSettings,
     status: ReportedFleetStatus,
 ) -> list[WalkedService]:
-    """Describe the monitored services that have processes on this machine or do not run."""
+    """Describe the monitored services that have processes on this machine, are remote or do not run."""
     states = {it.name: it for it in status.services}
     # The walk opens these paths with root's rights, so only those in the settings file count.
     joined = {it.name for it in manifest.service if it.found}
@@ -65,7 +65,7 @@ def monitored_services(
             found.append(
                 replace(service, pids=(), is_running=False, exit=state.exit, was_stopped=is_stop)
             )
-        elif target.pids:
+        elif target.pids or service.is_remote:
             found.append(service)
     return found
 
@@ -85,7 +85,7 @@ def walk_inputs(
             memory = collector.memory or memory
         elif isinstance(collector, TrafficCollector):
             requests = collector.requests("", 0, report.at_ms + 60_000)[0]
-    found = [_with_findings(_on_map(it, memory), report) for it in services]
+    found = [_with_findings(it if it.is_remote else _on_map(it, memory), report) for it in services]
     called = {at for it in found for at in it.calls}
     for index, service in enumerate(found):
         # A script's connection to a data store is too short to be seen.

@@ -130,7 +130,7 @@ class ServiceLogs:
                 is_own = at is not None and at.st_uid in users and stat.S_ISREG(at.st_mode)
                 if at and is_own and at.st_mtime > self._now_s - RECENT_S:
                     found |= dict.fromkeys({(at.st_dev, at.st_ino)} - taken, path)
-        if not (service.pids or service.is_container or found):
+        if not (service.pids or service.is_container or service.is_remote or found):
             found = {
                 (at.st_dev, at.st_ino): it
                 for it in _usual_logs(service.name)

@@ -1,5 +1,6 @@
 """The questions that a walk asks the platform of a service about that platform's own objects."""
 
+import math
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import NamedTuple
@@ -8,7 +9,8 @@ from engine.core.integrations import ExtensionPoint
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST, ProgramOutput
 from engine.host.users import User, user_with_name
-from engine.walk.model import ConfigurationTest, UnitPath, WalkedService
+from engine.topology.proxy.model import Address
+from engine.walk.model import Cause, ConfigurationTest, PathTest, UnitPath, WalkedService
 from engine.walk.read.barriers import read_barriers
 from engine.walk.repairs import Repair, access_repair
 
@@ -126,6 +128,26 @@ class WalkPlatform:
     def unfreeze_command(self, service: WalkedService, group: str) -> str:
         """Return the command that unfreezes a cgroup of any service, if this platform has frozen it."""
         return ""
+
+    def connect(self, service: WalkedService, address: Address) -> int | None:
+        """Return 0 or the error number of a remote service's connection, or None if it is unknown."""
+        return None
+
+    def resolve(self, service: WalkedService, host: str) -> tuple[str, ...] | None:
+        """Return the addresses of a host name for a remote service, or None if they are unknown."""
+        return None
+
+    def test_path(self, service: WalkedService, path: str, *, writes: bool) -> PathTest | None:
+        """Test a path as a remote service, or return None if that is not possible."""
+        return None
+
+    def firewall(self, service: WalkedService, address: Address) -> Cause | None:
+        """Return the platform's rule that blocks a remote service's connection, as a cause."""
+        return None
+
+    def uptime_s(self, service: WalkedService) -> float:
+        """Return for how long a remote service has run. An unknown start does not count as recent."""
+        return math.inf if service.is_running else 0
 
     @contextmanager
     def noting(self, source: str) -> Generator[None]:
