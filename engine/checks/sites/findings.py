@@ -196,6 +196,7 @@ def site_warnings(pages: Sequence[Page], *, once: bool) -> Iterator[CheckFinding
             severity=min(finding.severity, FindingSeverity.WARNING),
             summary=f"A backend of {target.site.name} is unreachable "
             f"(route {target.path}: {failing[1].result.detail}).",
+            past_summary="",
         )
     page = deciding_page(pages, once=once)
     if page is None or page[1].is_down or (result := page[1].result) is None:
@@ -208,6 +209,7 @@ def site_warnings(pages: Sequence[Page], *, once: bool) -> Iterator[CheckFinding
             check=(SITE_CHANGED if has_changed else SITE_DOWN).id,
             severity=FindingSeverity.WARNING,
             summary=f"{target.site.name} may be broken (GET {target.path}: {result.detail}).",
+            past_summary="",
             since_ms=0,
         )
 
