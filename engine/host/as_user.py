@@ -89,11 +89,26 @@ def permits(user: User | None, path: str, mode: int, directory: str = "/") -> bo
 @reading("file.may_read")
 def may_read(user: User, real_path: str, inode: int) -> bool:
     """Check whether ``user`` can reach and read the file that has ``inode``."""
-    path = Path(real_path)
-    is_readable = _permits_real(user, path, os.R_OK)
-    with suppress(OSError):
-        return is_readable and path.stat().st_ino == inode
-    return False
+    path, directory = _from_start(user, Path(real_path))
+
+    def read_error(start: int) -> int:
+        # One lookup serves both tests, because the user may replace a directory between two.
+        held = os.open(path, os.O_PATH, dir_fd=start)
+        try:
+            is_same = os.fstat(held).st_ino == inode
+            return (
+                access_error(start, f"/proc/self/fd/{held}", os.R_OK) if is_same else errno.ESTALE
+            )
+        finally:
+            os.close(held)
+
+    if is_other(user):
+        error = error_as(user, directory, read_error, CALL_TIMEOUT_S)
+        if error not in _UNSUPPORTED:
+            return not error
+    return holds_for(
+        user, lambda: path.stat().st_ino == inode and os.access(path, os.R_OK), directory
+    )
 
 
 @reading("file.may_change")
@@ -267,12 +282,18 @@ def _exchange(
 
 
 def _permits_real(user: User, path: Path, mode: int) -> bool:
+    path, directory = _from_start(user, path)
+    return permits(user, str(path), mode, directory)
+
+
+def _from_start(user: User, path: Path) -> tuple[Path, str]:
+    """Return a real path as ``user`` reaches it, and the directory at which it starts."""
     start = Path("/")
     if is_other(user) and _DYNAMIC_STATE in path.parents:
         own = _DYNAMIC_STATE / path.relative_to(_DYNAMIC_STATE).parts[0]
         if own.is_dir() and own.stat().st_uid == user.uid:
             path, start = path.relative_to(own), own
-    return permits(user, str(path), mode, str(start))
+    return path, str(start)
 
 
 def _error_number(pid: int) -> int:

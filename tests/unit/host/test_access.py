@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.host import thread_user
+from engine.host import as_user, thread_user
 from engine.host.access import has_access
 from engine.host.as_user import holds_for, may_change, may_read
 from engine.host.local import HOST, Endpoint
@@ -99,3 +99,25 @@ def test_a_connection_is_tested_with_the_users_rights(public, monkeypatch, has_t
         port = server.getsockname()[1]
         assert errors(host="127.0.0.1", port=port) == [0] * 3
     assert errors(host="127.0.0.1", port=port) == [errno.ECONNREFUSED] * 3
+
+
+def test_the_readable_file_is_the_one_with_the_inode(public, monkeypatch):
+    for name, mode in (("open", 0o755), ("closed", 0o700)):
+        (public / name).mkdir(mode)
+        (public / name / "file").touch(0o644)
+
+    def replace_after(*arguments):
+        error = thread_user.error_as(*arguments)
+        (public / "open").rename(public / "old")
+        (public / "open").symlink_to("closed")
+        return error
+
+    monkeypatch.setattr(as_user, "error_as", replace_after)
+    assert not may_read(USERS[0], str(public / "open/file"), (public / "closed/file").stat().st_ino)
+
+
+def test_an_old_kernel_tests_reading_in_a_process(public, monkeypatch):
+    monkeypatch.setattr(thread_user, "_FACCESSAT2", 9_999)
+    (file := public / "own").touch(0o400)
+    os.chown(file, USERS[0].uid, 0)
+    assert [may_read(it, str(file), file.stat().st_ino) for it in USERS[:2]] == [True, False]
