@@ -263,9 +263,11 @@ def _exchange(
         while selector.get_map():
             if (left_s := deadline - time.monotonic()) <= 0:
                 raise subprocess.TimeoutExpired(process.args, timeout_s)
-            if ends_children and not _end_group(process):
-                left_s = min(left_s, EXIT_POLL_S)
-            for key, _ in selector.select(left_s):
+            has_exited = ends_children and _end_group(process)
+            ready = selector.select(min(left_s, EXIT_POLL_S) if ends_children else left_s)
+            if has_exited and not ready:
+                break  # A child that has left the group keeps the pipes open.
+            for key, _ in ready:
                 if key.fd not in received:
                     with suppress(BrokenPipeError):
                         os.write(key.fd, unsent[: select.PIPE_BUF])

@@ -212,3 +212,10 @@ def test_invalid_settings_are_rejected(tmp_path, keys, error):
     path.write_text(f'{service}[[checks.command]]\nname = "own"\n{keys}\n')
     with pytest.raises(Malformed, match=error):
         read_settings(path)
+
+
+def test_a_child_in_another_process_group_does_not_hide_the_result(shared):
+    child = f"touch {shared}/ready; while [ -e {shared}/ready ]; do sleep 0.1; done"
+    script = f"setsid sh -c '{child}' & until [ -e {shared}/ready ]; do sleep 0.1; done; echo bad; exit 2"
+    finding = result_of("/bin/sh", "-c", script, timeout="10s")
+    assert (finding.severity, finding.summary[-6:]) == (FindingSeverity.CRITICAL, "“bad”.")
