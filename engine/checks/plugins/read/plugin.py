@@ -28,7 +28,7 @@ class PluginCollector(Collector):
         self._limit_s = duration_ms("timeout", check.timeout) / 1_000
         self.timeout_s = 2 * self._limit_s + retry_delay_s + 10
         self._check, self._retry_delay_s = check, retry_delay_s
-        self._severity = FindingSeverity.INFO
+        self._severity = (FindingSeverity.INFO, True)
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Run the plugin, and return its result as one finding."""
@@ -85,5 +85,6 @@ class PluginCollector(Collector):
         return user
 
 
-def _severity_of(result: CollectorResult) -> FindingSeverity:
-    return result.findings[0].severity
+def _severity_of(result: CollectorResult) -> tuple[FindingSeverity, bool]:
+    """Rank a result. A plugin's own warning is worse than no result, because it can trigger an action."""
+    return result.findings[0].severity, not result.unavailable

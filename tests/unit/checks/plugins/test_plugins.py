@@ -219,3 +219,15 @@ def test_a_child_in_another_process_group_does_not_hide_the_result(shared):
     script = f"setsid sh -c '{child}' & until [ -e {shared}/ready ]; do sleep 0.1; done; echo bad; exit 2"
     finding = result_of("/bin/sh", "-c", script, timeout="10s")
     assert (finding.severity, finding.summary[-6:]) == (FindingSeverity.CRITICAL, "“bad”.")
+
+
+@pytest.mark.parametrize(
+    ("codes", "last"), [("3 3 1 0", FindingSeverity.INFO), ("3 3 1 1", FindingSeverity.WARNING)]
+)
+def test_a_warning_after_a_missing_result_must_also_repeat(shared, codes, last):
+    script = f"set -- $(cat {shared}/codes); code=$1; shift; echo $@ >{shared}/codes; exit $code"
+    result_of("/bin/sh", "-c", f"echo {codes} >{shared}/codes")
+    collector = PluginCollector(CommandCheckConfig("own", ("/bin/sh", "-c", script)), 0)
+    runs = [collector.collect(CheckContext(now_ms=1)).findings[0] for _ in range(2)]
+    assert [it.check for it in runs] == ["command.unknown", "command.result"]
+    assert runs[1].severity is last
