@@ -395,8 +395,12 @@ class Inquiry:
 
     def listening_at(self, address: Address) -> list[WalkedService]:
         """Return the services that listen on an address, or that last did."""
-        services = self._services.values()
+        services = self._possible_servers(address)
         return [it for it in services if any(is_same(address, at) for at in it.listeners)]
+
+    def _possible_servers(self, address: Address) -> list[WalkedService]:
+        """Return all services, but no remote one for an address on this machine's loopback."""
+        return [it for it in self._services.values() if not _is_inside(it, address)]
 
     def why_unreachable(self, caller: str, address: Address) -> Cause | None:
         """Explain a connection that has failed."""
@@ -459,7 +463,9 @@ class Inquiry:
             return cause.with_evidence(summary)
         is_proxy = program_named(caller) is not None
         services = [
-            it for it in self._services.values() if not (it.is_job or (is_proxy and it.is_store))
+            it
+            for it in self._possible_servers(address)
+            if not (it.is_job or (is_proxy and it.is_store))
         ]
         # A manager reports a service in a crash loop as running.
         starting = [it for it in services if self._is_restarting(it)][:MAX_STOPPED]
@@ -506,7 +512,7 @@ class Inquiry:
 
     def ask_owner(self, address: Address) -> Cause | None:
         """Ask the service that is not running although it should listen on ``address``."""
-        services = self._services.values()
+        services = self._possible_servers(address)
         # A service that was stopped on purpose may have been replaced by the one that listens.
         is_replaced = any(it.is_running for it in self.listening_at(address))
         down = (it for it in services if not (it.is_running or it.is_job))

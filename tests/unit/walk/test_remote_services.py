@@ -12,7 +12,7 @@ from engine.checks.model import CheckedObject, CheckReport
 from engine.checks.sites.catalogue import BLOCKED_CONNECTION
 from engine.server.walks.walked_services import described, walk_inputs
 from engine.topology.proxy.model import Address
-from engine.walk.inquiry import Symptom
+from engine.walk.inquiry import Inquiry, Symptom
 from engine.walk.model import Cause, PathProblem, PathTest, StepResult, WalkedService
 from engine.walk.read.platforms import WALK_PLATFORMS, OutputLine, WalkPlatform
 from engine.walk.read.remote import FleetSystem
@@ -118,3 +118,15 @@ def test_the_loopback_of_a_remote_service_does_not_lead_to_a_service_of_this_mac
     error = f"ERROR: cannot connect to {address}: Connection refused"
     for callee in (address, DATABASE):
         assert "cache" not in walk(LogsOnly, error, callee, [cache]).cause.services
+
+
+def test_the_loopback_of_this_machine_does_not_lead_to_a_remote_service(monkeypatch):
+    monkeypatch.setitem(WALK_PLATFORMS.all, "cloud", LogsOnly)
+    monkeypatch.setattr(LogsOnly, "definition", lambda *_: "serve --bind 127.0.0.1:5432")
+    address = Address("127.0.0.1", 5432)
+    remote = WalkedService(name="db", is_remote=True, listeners=(address, DATABASE))
+    services = {"db": replace(remote, is_running=False, exit="signal 9")}
+    inquiry = Inquiry(services, FleetSystem(services, 1), Symptom(True))
+    assert inquiry.ask_owner(address) is None
+    assert inquiry.listening_at(address) == []
+    assert inquiry.listening_at(DATABASE) == [services["db"]]
