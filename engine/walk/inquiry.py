@@ -267,7 +267,8 @@ class Inquiry:
         named = (
             it for it in service.listeners if it.path and posixpath.basename(it.path) in absent
         )
-        for address in tuple(dict.fromkeys((*service.called_at, *named)))[:MAX_LISTENERS]:
+        needed = (it for it in (*service.called_at, *named) if not _is_inside(service, it))
+        for address in tuple(dict.fromkeys(needed))[:MAX_LISTENERS]:
             is_broken = self._system.seems_broken(service.name, address)
             # The service may rightly have no access to its own socket.
             if is_broken and self._system.connect(service.name, address) not in (
