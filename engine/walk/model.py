@@ -302,6 +302,10 @@ class System(Protocol):
         """Return what changed lately in ``directories`` and in the service's own, newest first."""
         ...
 
+    def manager_files(self, service: str) -> Sequence[str]:
+        """Return the files that a service's manager reads for it, and that may be closed to it."""
+        ...
+
     def working_directory(self, service: str) -> str:
         """Return the directory in which a service runs, or an empty string."""
         ...

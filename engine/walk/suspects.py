@@ -1,5 +1,7 @@
 """Names a suspect from a service's error and its recently changed files, if no test has failed. No I/O."""
 
+import errno
+import math
 import posixpath
 import re
 import shlex
@@ -16,6 +18,8 @@ from engine.walk.model import NEW_S, Cause, ChangedFile, PathProblem, System, Wa
 from engine.walk.paths import path_cause
 
 MAX_NAMED = 2
+SAME_CHANGE_S = 5
+"""Files that have changed within this time of each other belong to one change."""
 _INVALID_CONTENT = re.compile(
     r"(?i)syntax|pars(?:e|ing)|unexpected|invalid|unknown|not allowed here"
 )
@@ -45,9 +49,13 @@ def unproven_cause(
 ) -> Cause | None:
     """Return a recently changed file of a failing service, or else its error, as the suspect."""
     name, changed = service.name, nearby_changes(service, error, system, directory)
-    for file in changed:
+    # If the error arose in a file that has changed, no earlier change is a better guess.
+    source_s = next((it.age_s for it in changed if error and it.path == error.source), math.inf)
+    for file in (it for it in changed if it.age_s < source_s + SAME_CHANGE_S):
         test = None if file.is_missing else system.test_path(name, file.path, writes=False)
         if test is None or test.problem not in _UNREADABLE or test.age_s >= NEW_S:
+            continue
+        if file.path in system.manager_files(name) and not _is_denied(error):
             continue
         # A server may have read a key that was always private before it gave up root.
         if test.was_restricted or not service.is_running or test.age_s < system.uptime_s(name):
@@ -62,6 +70,10 @@ def unproven_cause(
     kind = walk_causes.LOGGED_ERROR.id
     cause = Cause(False, subject, statement, service.log_command, (name,), check=kind)
     return cause.with_evidence(*evidence) if statement else None
+
+
+def _is_denied(error: LoggedError | None) -> bool:
+    return error is not None and error.number == errno.EACCES
 
 
 def _proxy_response(proxy: str, summary: str, changed: Sequence[ChangedFile]) -> Cause:
@@ -151,7 +163,7 @@ def newest_changes(name: str, changed: Sequence[ChangedFile]) -> str:
     """Return a sentence on the last change to a service's files, or an empty string."""
     if not changed:
         return ""
-    together = [it for it in changed if it.age_s < changed[0].age_s + 5]
+    together = [it for it in changed if it.age_s < changed[0].age_s + SAME_CHANGE_S]
     files = ", ".join(f"{it.path} ({it.attributes})" for it in together[:MAX_NAMED])
     others = " and others" if len(together) > MAX_NAMED else ""
     return f"The newest change among the files of {name} is {files}{others}."

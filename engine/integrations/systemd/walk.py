@@ -136,6 +136,9 @@ class SystemdWalk(WalkPlatform):
     def command(self, service: WalkedService) -> Sequence[str]:
         return next((words for words, _ in commands(self._unit(service), "ExecStart")), ())
 
+    def manager_files(self, service: WalkedService) -> Sequence[str]:
+        return walk_starts.manager_files(self._unit(service))
+
     def working_directory(self, service: WalkedService) -> str:
         return self._unit(service).get("WorkingDirectory", "").lstrip("!-")
 

@@ -113,6 +113,12 @@ def unusable_paths(unit: Mapping[str, str], lines: Sequence[str]) -> Iterator[Un
                 yield UnitPath(setting, path, test, is_met)
 
 
+def manager_files(unit: Mapping[str, str]) -> list[str]:
+    """Return the files of variables and the credentials that systemd reads as root for a unit."""
+    credentials = (path for key, path in _paths_in_files(unit) if key.startswith("LoadCredential"))
+    return [*(it for it, _ in environment_files(unit)), *credentials] if unit else []
+
+
 def _required_paths(unit: Mapping[str, str]) -> Iterator[tuple[str, str, User | None]]:
     """Yield each setting with its path, and with the user who must enter or execute that path."""
     yield from (

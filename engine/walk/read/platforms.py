@@ -97,6 +97,10 @@ class WalkPlatform:
         """Return the program and the arguments with which the platform starts a service."""
         return ()
 
+    def manager_files(self, service: WalkedService) -> Sequence[str]:
+        """Return the files that the platform reads with its own rights to start a service."""
+        return ()
+
     def working_directory(self, service: WalkedService) -> str:
         """Return the directory in which the platform starts a service."""
         return ""

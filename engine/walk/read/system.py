@@ -258,6 +258,10 @@ class LocalSystem:
         )
         return changes.ServiceRun(users, booted_s + run.from_s, booted_s + run.to_s)
 
+    def manager_files(self, service: str) -> Sequence[str]:
+        """Return the files that a service's manager reads for it, and that may be closed to it."""
+        return self._platform(service).manager_files(self._services[service])
+
     def working_directory(self, service: str) -> str:
         """Return the working directory of a service's process, or else that of its definition."""
         known = self._services[service]

@@ -12,7 +12,7 @@ from engine.host.users import NOBODY
 from engine.integrations.systemd import walk as systemd_walk
 from engine.topology.proxy.model import Address
 from engine.walk.inquiry import Inquiry, Symptom
-from engine.walk.model import StepResult, WalkedService
+from engine.walk.model import ChangedFile, StepResult, WalkedService
 from engine.walk.read import confinement
 from engine.walk.read.changes import ServiceRun, changed_files
 from engine.walk.read.system import LocalSystem
@@ -224,3 +224,25 @@ def test_only_a_denial_that_a_connection_meets_fails_it(host, monkeypatch, recor
     services = {"proxy": WalkedService(name="proxy", pids=(host.pid,))}
     inquiry = Inquiry(services, LocalSystem(services, 60), Symptom(True))
     assert bool(inquiry.connect("proxy", address)) is is_met
+
+
+@pytest.mark.parametrize(
+    ("error", "is_read_by_manager", "code_age_s", "is_blamed"),
+    [
+        ("KeyError: 'a'", False, 900, True),
+        ("KeyError: 'a'", True, 900, False),
+        ("KeyError: 'a'", False, 10, False),
+        ("PermissionError: Permission denied", True, 900, True),
+    ],
+)
+def test_a_private_file_is_no_suspect_if_the_manager_reads_it_or_the_failing_code_is_newer(
+    host, failed, monkeypatch, error, is_read_by_manager, code_age_s, is_blamed
+):
+    (secrets := host.directory / "env").touch(0o600)
+    (code := host.directory / "report.py").touch()
+    changed = [ChangedFile(str(secrets), "", 60), ChangedFile(str(code), "", code_age_s)]
+    monkeypatch.setattr(LocalSystem, "changed_files", lambda *_: changed)
+    log = f'Traceback (most recent call last):\n  File "{code}", line 1, in <module>\n{error}\n'
+    files = f"{secrets} (ignore_errors=no)" if is_read_by_manager else ""
+    cause = failed("/bin/true", log, User="nobody", EnvironmentFiles=files).cause
+    assert cause.object.name == str(secrets if is_blamed else code)
