@@ -59,6 +59,7 @@ def plugin_finding(check: CommandCheckConfig, exit_code: int, output: PluginOutp
         service=check.service,
         summary=f"The check {check.name} {_STATES[exit_code]}: {status}.",
         value=exit_code,
+        next_command=check.next_command if exit_code else "",
         details=(
             *map(_quoted, output.lines[:MAX_TEXT_LINES]),
             *map(_described, output.measurements),

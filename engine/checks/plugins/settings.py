@@ -23,6 +23,8 @@ class CommandCheckConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True
     """The time between runs."""
     timeout: str = "30s"
     """The time after which the plugin is killed, and its result is unknown."""
+    next_command: str = ""
+    """The command that a notification suggests for a problem. It is only shown, and never run."""
 
     def __post_init__(self) -> None:
         """Validate the name, the command, the user and the durations."""

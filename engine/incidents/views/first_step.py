@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from engine.consensus.cluster.finding_refs import MACHINE_SUBJECT
 from engine.consensus.state_machine import IncidentStateMachine, voting
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.types import AssessmentVerdict, ServiceName
@@ -70,6 +71,8 @@ def with_first_step(
                 remedy = f"start {name} by raising its replicas in {advice.source(state.owner)}"
     elif lost is not None:
         remedy = describe_plan_commands(lost.plan, resources, council.manifest)
+    elif service == MACHINE_SUBJECT and council.manifest.spec(service) is None:
+        remedy = "correct what the check reports; the incident ends when the check passes"
     elif alarm.service or not service:
         remedy = f"check the log of {name}" if service else ""
     else:

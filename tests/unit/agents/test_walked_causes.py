@@ -8,7 +8,9 @@ from engine.checks.model import (
     RequestWalk,
     WalkedCause,
 )
-from engine.checks.plugins.findings import RESULT
+from engine.checks.plugins.findings import RESULT, plugin_finding
+from engine.checks.plugins.output import parse_output
+from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.sites.catalogue import (
     FILE_LOCK,
     INVALID_CONFIGURATION,
@@ -104,6 +106,17 @@ def test_a_critical_plugin_opens_an_incident_and_restarts_nothing(server, servic
     server.find(RESULT, service)
     server.run(90, step_s=2)
     assert (len(server.incidents), server.actions) == (1, [])
+
+
+@pytest.mark.parametrize(
+    ("command", "step"), [("", "Correct what the check reports"), ("swapon", "Run: swapon")]
+)
+def test_a_plugin_of_the_machine_has_a_next_step_that_names_no_log(server, command, step):
+    check = CommandCheckConfig("swap", ("/bin/false",), next_command=command)
+    found = plugin_finding(check, 2, parse_output("SWAP CRITICAL"))
+    server.find(RESULT, "", next_command=found.next_command)
+    server.run(90, step_s=2)
+    assert escalated(server).do.startswith(step)
 
 
 def escalated(server):
