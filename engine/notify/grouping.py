@@ -209,7 +209,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             reopened.awaited_ms = now_ms
         self.cases = [it for it in self.cases if _should_keep(it, now_ms, standing)]
         crashes = {
-            it.finding.service: it.finding.summary
+            it.finding.service: it.finding.past_summary or it.finding.summary
             for it in situation.warnings
             if it.finding.check == REPEATED_CRASH_CHECK
         }

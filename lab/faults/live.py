@@ -156,7 +156,7 @@ async def monitor(
                 tuple(
                     it
                     for it in seen.pushes
-                    if it.at >= start and not seen.is_known_problem(it.title)
+                    if it.at >= start and not seen.is_known_problem(it.headline)
                 ),
                 tuple(
                     it

@@ -200,9 +200,9 @@ class Observations:
         """
         message = msgspec.json.decode(body, type=_PushMessage)
         is_page = message.priority >= AUDIBLE_PRIORITY
-        self.pushes.append(PushRecord(at, message.title, message.message, is_page))
+        self.pushes.append(push := PushRecord(at, message.title, message.message, is_page))
         if is_page:
-            pages = self.known_problem_pages if self.is_known_problem(message.title) else self.pages
+            pages = self.known_problem_pages if self.is_known_problem(push.headline) else self.pages
             pages.append(at)
 
     def add_diagnoses(self, listing: bytes) -> None:

@@ -114,6 +114,11 @@ class PushRecord(msgspec.Struct, frozen=True):
     is_page: bool
     """Whether the phone rings."""
 
+    @property
+    def headline(self) -> str:
+        """The title and the first line of the text, in which a long headline continues."""
+        return " ".join((self.title, *self.message.splitlines()[:1]))
+
 
 class AlertRecord(msgspec.Struct, frozen=True):
     """An alert from Monit that one of its tests failed."""

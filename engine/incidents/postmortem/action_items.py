@@ -212,6 +212,8 @@ def _follow_up(
         return "Find out why the host of {} went down."
     if confirmed and confirmed.finding and confirmed.finding.check in _BLOCKED:
         return "Find out what changed in the firewall or the network, and why."
+    if kind is FaultKind.ERRORS and confirmed and confirmed.finding:
+        return "Find out how the root cause in {} arose, and prevent it from happening again."
     diagnosis = incident.last_conclusive_diagnosis
     evidence = diagnosis.hypotheses[0].evidence if diagnosis is not None else ()
     if kind is FaultKind.CRASH and any(

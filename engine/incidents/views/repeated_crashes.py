@@ -143,12 +143,13 @@ def _finding(
     verb = "crashing" if is_crash(how) else "exiting"
     span_ms = max(restarts[-1].at_ms - restarts[0].at_ms, 1_000)
     reason = f", last with {_SIGNAL_NAMES.get(how, how)}" if how else ""
+    count = f"{len(restarts)} times in {format_time_span(span_ms)}{reason}"
     return ShownFinding(
         id=hashlib.sha256(key.encode()).hexdigest(),
         check=REPEATED_CRASH_CHECK,
         object=FindingObject("service", spec.name),
-        summary=f"{name} keeps {verb} and restarting: {len(restarts)} times in "
-        f"{format_time_span(span_ms)}{reason}. Look for the cause in its log.",
+        summary=f"{name} keeps {verb} and restarting: {count}. Look for the cause in its log.",
+        past_summary=f"{name} has {'crashed' if is_crash(how) else 'exited'} and restarted {count}.",
         next_command=binding.recent_log_line if isinstance(binding, OrchestratorBinding) else "",
         service=spec.name,
         node=spec.place,

@@ -27,6 +27,8 @@ MAX_TEXT_BYTES = 3_000
 
 ntfy turns a text of 4,096 bytes into an attachment, and rejects a request of more than 8,192 bytes.
 """
+MAX_TITLE_CHARACTERS = 80
+"""A phone cuts off a long title, so the cause and the next step then open the text instead."""
 MAX_PRIORITY, HIGH_PRIORITY, DEFAULT_PRIORITY, LOW_PRIORITY = 5, 4, 3, 2
 _PAGE_PRIORITIES = {3: HIGH_PRIORITY, 4: DEFAULT_PRIORITY}
 """The priority of a page, by severity. Any other page, also one without a severity, gets the maximum."""
@@ -43,7 +45,10 @@ def render_ntfy_message(
     message: NotificationMessage, topic: str, zone: tzinfo | None, *, again: bool = False
 ) -> bytes:
     """Render ``message`` as the body of ntfy's publish request. The text is never parsed as markup."""
-    lines = ["This may be a duplicate."] if again else []
+    title, lines = message.headline(), ["This may be a duplicate."] if again else []
+    if len(title) > MAX_TITLE_CHARACTERS and not message.announces_note:
+        title = message.heading
+        lines[:0] = filter(None, map(to_plain_line, (message.title, message.advice)))
     lines += [
         as_text(it) if it.has_lines else shortened_field(it.label, as_text(it), 400)
         for it in phone_lines(message, zone)
@@ -54,7 +59,7 @@ def render_ntfy_message(
     open_tag = "warning" if message.warnings else "rotating_light"
     body: dict[str, object] = {
         "topic": topic,
-        "title": message.headline(),
+        "title": title,
         "message": "\n".join(lines) or message.state,
         "priority": ntfy_priority(message),
         "tags": ["white_check_mark" if message.is_over else open_tag],

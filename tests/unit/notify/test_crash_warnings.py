@@ -32,7 +32,8 @@ async def test_ntfy_gets_one_silent_message_and_no_other_warning(
         await it.play(100)
 
         [sent] = it.office.ntfy.messages
-        assert sent["title"].startswith("[shop] Warning. web keeps crashing")
+        assert sent["title"] == "[shop] Warning"
+        assert sent["message"].startswith("web keeps crashing")
         assert sent["priority"] == 2
         assert "/var" not in str(sent)
         assert not it.journal.standing()
@@ -92,7 +93,7 @@ async def test_only_the_shift_that_is_on_call_at_first_gets_the_message(
 @pytest.mark.parametrize(
     ("stage", "has_mute", "states"),
     [
-        (NotificationStage.MENDING, False, ["Warning."]),
+        (NotificationStage.MENDING, False, ["Warning"]),
         (NotificationStage.MENDING, True, []),
         (NotificationStage.PEOPLE, False, ["Escalated.", "Resolved."]),
     ],
@@ -113,4 +114,4 @@ async def test_crashes_in_an_incident_get_a_warning_only_if_it_did_not_page(
 
         sent = it.office.ntfy.messages
         assert [one["title"].partition("] ")[2].split()[0] for one in sent] == states
-        assert all("web keeps crashing" in one["message"] for one in sent)
+        assert all("times in" in one["message"] for one in sent)

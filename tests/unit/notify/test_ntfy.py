@@ -27,6 +27,18 @@ async def test_a_page_is_loud_and_its_end_is_silent(tmp_path: Path) -> None:
         assert ("Resolved" in end["title"], end["priority"]) == (True, 2)
 
 
+async def test_a_long_headline_continues_in_the_text(office: Office, session) -> None:
+    (one,) = crew(office, session, "ntfy = true")
+    cause = "shop.example.com is down. Cause (confirmed): shop needs /srv/a, which does not exist"
+    message = replace(MESSAGE, title=cause, do="Restore /srv/a")
+
+    await one.way.send(letter(message=message))
+
+    (sent,) = office.ntfy.messages
+    assert sent["title"] == message.heading
+    assert sent["message"].splitlines()[:2] == [cause, "Restore /srv/a"]
+
+
 async def test_a_tap_opens_the_incident_page_and_no_action_is_attached(
     office: Office, session
 ) -> None:

@@ -153,4 +153,6 @@ def test_crashes_during_an_incident_are_in_its_notification_and_get_no_second_on
     assert not site.sent
     for message in (opened, resolved):
         facts = {it.label: it.words for it in message.facts}
-        assert "3 times in 50 s, last with signal 11" in facts[FieldLabel.RESTARTS]
+        assert facts[FieldLabel.RESTARTS].endswith(
+            "restarted 3 times in 50 s, last with signal 11 (SIGSEGV)."
+        )

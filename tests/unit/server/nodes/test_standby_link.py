@@ -116,5 +116,5 @@ async def test_the_standby_sends_one_page_and_one_recovery_notice(tmp_path, monk
             listening.cancel()
             await role.stop()
     page, recovery = received
-    assert "engine on lb is not responding" in page["title"]
+    assert "engine on lb is not responding" in page["message"].splitlines()[0]
     assert page["priority"] > recovery["priority"]
