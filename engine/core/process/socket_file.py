@@ -43,12 +43,14 @@ async def serve_socket(
 
     path.unlink(missing_ok=True)
     with socket_name(path) as name:
-        server = await asyncio.start_unix_server(admit, name, limit=limit)
-    if shared:
-        open_to_group(path)
-    else:
-        path.chmod(PRIVATE)
+        # If asyncio also started to serve here, a cancellation would leave the socket open.
+        server = await asyncio.start_unix_server(admit, name, limit=limit, start_serving=False)
     try:
+        if shared:
+            open_to_group(path)
+        else:
+            path.chmod(PRIVATE)
+        await server.start_serving()
         yield
     finally:
         path.unlink(missing_ok=True)

@@ -26,3 +26,18 @@ async def test_a_late_client_is_disconnected(tmp_path, turns):
         except ConnectionResetError:
             received = b""
     assert received == b""
+
+
+@pytest.mark.parametrize("turns", range(1, 4))
+async def test_a_server_that_is_cancelled_during_its_start_does_not_keep_listening(tmp_path, turns):
+    async def serve():
+        async with serve_socket(tmp_path / "early.sock", None):
+            await asyncio.Event().wait()
+
+    task = asyncio.create_task(serve())
+    for _ in range(turns):
+        await asyncio.sleep(0)
+    task.cancel()
+    await asyncio.wait([task])
+    with socket.socket(socket.AF_UNIX) as client, socket_name(tmp_path / "early.sock") as name:
+        assert client.connect_ex(name)
