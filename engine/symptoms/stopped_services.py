@@ -12,6 +12,8 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 SITE_FAILS_WITHIN_MS = 60_000
 """A site that goes down later after a stop has worked without the stopped service."""
+BOOT_MS = 120_000
+"""The longest time from a machine's boot until the agents monitor it again."""
 CLIENT_ERRORS = range(400, 500)
 
 
@@ -33,7 +35,7 @@ def is_forgotten(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
     stopped_ms, view = manual_stop_ms(window, service, now_ms), window.life(service)
     if stopped_ms is None or view is None or not view.is_overdue(now_ms):
         return False
-    from_ms = stopped_ms - SHUTDOWN_MS
+    from_ms = stopped_ms - _lead_ms(window, stopped_ms, now_ms)
     needing = {service, *dependents_of(window.manifest, service)}
     if _failed_before(window, service, needing, from_ms, now_ms):
         return False  # The service may have been stopped because of the outage.
@@ -51,6 +53,15 @@ def counts_as_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> 
     )
 
 
+def _lead_ms(window: SlidingWindow, stopped_ms: int, now_ms: int) -> int:
+    """Return how long before the reported time of a stop its effects may have begun.
+
+    A service that has not run since the boot counts as stopped only from the first poll of its state.
+    """
+    unwatched_ms = now_ms - window.watched_ms(now_ms) - stopped_ms
+    return BOOT_MS if -SHUTDOWN_MS <= unwatched_ms <= BOOT_MS else SHUTDOWN_MS
+
+
 def _took_site_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether a site that needs ``service`` went down with its stop, and no crash or release explains that."""
     stopped_ms = manual_stop_ms(window, service, now_ms)
@@ -61,7 +72,9 @@ def _took_site_down(window: SlidingWindow, service: ServiceName, now_ms: int) ->
         for it in window.checks.critical(now_ms)
         if it.is_site_outage
         and it.recorded.value not in CLIENT_ERRORS
-        and -SHUTDOWN_MS <= it.onset_ms - stopped_ms <= SITE_FAILS_WITHIN_MS
+        and -_lead_ms(window, stopped_ms, now_ms)
+        <= it.onset_ms - stopped_ms
+        <= SITE_FAILS_WITHIN_MS
     )
     return any(
         not any(

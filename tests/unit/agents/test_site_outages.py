@@ -144,6 +144,27 @@ def test_a_stopped_database_is_started_only_for_a_site_that_it_took_down(
     assert {it.service for it in server.actions if isinstance(it, StartService)} == started
 
 
+@pytest.mark.parametrize(
+    ("has_booted", "earlier_s", "started"),
+    [(True, 30, {WEB}), (True, 200, set()), (False, 30, set())],
+)
+def test_a_service_that_did_not_start_at_boot_explains_visits_that_failed_before_the_first_poll(
+    server, has_booted, earlier_s, started
+):
+    sites = server.windows[0].checks.sites
+    if has_booted:
+        server.restart_agents()
+    for window in server.windows:
+        window.checks.sites = sites
+    stop(server, WEB, ended_ms=0)
+    fail(server, "shop.test", 502)
+    since_ms = server.now_ms - 1_000 * earlier_s
+    server.findings["shop.test"] = replace(server.findings["shop.test"], since_ms=since_ms)
+    server.run(60, step_s=3)
+
+    assert {it.service for it in server.actions if isinstance(it, StartService)} == started
+
+
 def test_a_crash_soon_after_a_harmless_stop_is_still_restarted(server):
     stop(server, REDIS)
     server.run(30, step_s=3)
