@@ -68,6 +68,7 @@ class ClusterApi:
         self._kubectl = kubectl
         self._prefix = f"/{secrets.token_hex(16)}"
         self._session: aiohttp.ClientSession | None = None
+        self._bodies: set[aiohttp.StreamReader] = set()
         self._attempted = asyncio.Event()
         self._last_words = ""
         self._lists = asyncio.Semaphore(MAX_CONCURRENT_LISTS)
@@ -128,6 +129,9 @@ class ClusterApi:
                     yield ended
             finally:
                 self._session = None
+                # A closed session wakes no reader, so a watch would miss all changes for minutes.
+                for body in self._bodies:
+                    body.set_exception(aiohttp.ServerDisconnectedError())
                 ended.cancel()
                 # Kill the whole group, because kubectl may be a wrapper script.
                 with suppress(ProcessLookupError):
@@ -189,7 +193,11 @@ class ClusterApi:
                         text = await response.content.read(MAX_ERROR_BYTES)
                         raise self._error_in(response.status, text)
                     deadline.reschedule(None)
-                    yield response.content
+                    self._bodies.add(response.content)
+                    try:
+                        yield response.content
+                    finally:
+                        self._bodies.discard(response.content)
         except TimeoutError:
             raise ApiError("the request timed out") from None
         except aiohttp.ClientError:
