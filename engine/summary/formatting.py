@@ -40,6 +40,7 @@ from engine.summary.phrases import (
     join_with_and,
     resolution_name,
 )
+from engine.summary.walks import leading_walk
 from engine.summary.what_changed import LAST_CHANGES_MS
 from engine.telemetry.check_results import TRAFFIC_PREFIX
 from engine.telemetry.known_causes import CAUSES
@@ -392,7 +393,8 @@ def _observed_headline(account: IncidentSummary) -> str:
     seen = ": ".join(filter(None, (impact, _observed_symptom(account, has_share=not impact))))
     # A weak suspect is listed in the notification's body, but is not worth a headline.
     has_lead = account.suspects or (account.finding and not is_symptom(account.finding))
-    verdict = "cause not confirmed" if has_lead else _CAUSE_UNKNOWN
+    walk = leading_walk(account.findings)
+    verdict = "cause not confirmed" if has_lead or (walk and walk.cause) else _CAUSE_UNKNOWN
     return f"{seen or _assumed_symptom(account)}; {verdict}"
 
 

@@ -93,6 +93,8 @@ def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> 
             why = "it is running and listening, and only an unanswered message suggests a hang"
             return RestartDoubt(BLAMED_BY_ELIMINATION, why, step)
         why = "it is running and listening, and no connection waits for it"
+        if window.answers(service, now_ms - SETTLE_MS, now_ms)[-1:] == [HealthCheckResult.WELL]:
+            step = f"check what the clients of {service} log, and its slowest requests"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
     if doubt := _site_doubt(service, window, now_ms):
         return doubt

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from engine.agents.fixes.plan_doubts import restart_doubt
 from engine.agents.past_attempts import recovered_before_action
 from engine.agents.verify.shifted_baselines import is_slowness_learned
 from engine.agents.vote.assessment import assess_plan
@@ -16,6 +17,8 @@ from engine.core.types import (
     AgentRole,
     Anomaly,
     AssessmentVerdict,
+    FaultKind,
+    Hypothesis,
     Policy,
     RemediationPlan,
     RestartService,
@@ -347,6 +350,19 @@ def test_a_database_behind_a_firewall_is_not_restarted_and_a_hung_one_is(
         site.run(2)
     assert site.incidents
     assert bool(site.actions) is not is_hidden
+
+
+@pytest.mark.parametrize("answer", [HealthCheckResult.WELL, HealthCheckResult.SILENT])
+def test_the_firewall_is_suspected_only_if_the_database_does_not_respond(answer):
+    site = Site()
+    site.sockets = (ServiceSockets(service=DB, listens=True, is_accepting=True),)
+    site.run(4)
+    window = site.windows[0]
+    window.add(HealthObservation(site.now_ms - 1, DB, HealthCheckResult.WELL))
+    window.add(HealthObservation(site.now_ms, DB, answer))
+    doubt = restart_doubt(Hypothesis(DB, FaultKind.ERRORS, 450, ()), window, site.now_ms)
+    assert doubt.is_futile
+    assert ("firewall" in doubt.next_step) is (answer is HealthCheckResult.SILENT)
 
 
 def test_an_unanswered_message_alone_does_not_restart_a_database_unattended() -> None:

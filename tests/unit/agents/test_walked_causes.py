@@ -82,6 +82,12 @@ def test_a_cause_that_survives_a_restart_is_the_headline_and_gets_no_restart(ser
     assert server.actions == []
 
 
+def test_a_page_before_the_diagnosis_does_not_call_the_walks_cause_unknown(server):
+    early = replace(outage(server, "walk.logged_error", WEB, is_confirmed=False), suspects=())
+    assert "web has this problem" in " ".join(failing_hop(early))
+    assert headline(early).endswith("; cause not confirmed")
+
+
 def test_a_logged_error_does_not_keep_a_service_from_its_restart(server):
     outage(server, "walk.logged_error", WEB, is_confirmed=False)
     assert {it.service for it in server.actions} == {WEB}
