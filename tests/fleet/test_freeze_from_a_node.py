@@ -76,5 +76,7 @@ def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: lis
     wait_until_frozen(engine)
     by_hand(lambda: nodes(engine)["engine"]["duplicates"] == ["ledger"], 60, "the second copy")
 
-    os.kill(third.pid(), signal.SIGKILL)
-    engine.wait_for("story", "on node m3: supervisord restarts ledger", 120)
+    pid = third.pid()
+    os.kill(pid, signal.SIGKILL)
+    engine.wait_for("story", ": supervisord restarts ledger", 120)
+    assert re.search(rf"restart ledger.*m3 \(pid {pid}\)", engine.said("story"))
