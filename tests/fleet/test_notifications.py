@@ -31,6 +31,8 @@ HABIT_S = 15
 """Healthy time before the failure."""
 SETTINGS = """
 name = "tickets"
+[checks]
+host = false  # A parallel test may fill a disk, which would cause another notification.
 [[service]]
 name = "orders"
 kind = "http"
