@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import threading
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from contextlib import suppress
 
@@ -68,6 +69,9 @@ class CheckScheduler:
         self._builder = ReportBuilder(redact, ignores)
         self._collectors: dict[str, Collector] = {}
         self._running: set[str] = set()
+        self._closed: set[str] = set()
+        self._use_lock = threading.Lock()
+        """Guards those two sets, so that either the scheduler or a collector's thread closes it."""
         self._empty: dict[str, str] = {}
         self._missing: list[CollectorStatus] = []
         """The collectors that could not be created."""
@@ -237,16 +241,10 @@ class CheckScheduler:
             event_marker=hash((self._probe_requests, self.changes())),
             peers=self.peers(),
         )
-        self._running.add(collector.name)
-
-        def collect() -> CollectorResult:
-            if collector.is_expensive:
-                lower_thread_priority()
-            return collector.collect(context)
 
         async def prepare_and_collect() -> CollectorResult:
             collector.prepare()
-            return await run_in_daemon_thread(collect)
+            return await run_in_daemon_thread(self._collect_in_thread, collector, context)
 
         run = asyncio.ensure_future(prepare_and_collect())
         try:
@@ -270,10 +268,26 @@ class CheckScheduler:
         except Exception as error:
             self._builder.record_failure(collector, f"{type(error).__name__}: {error}")
         finally:
-            if run.done() and not run.cancelled():
-                self._running.discard(collector.name)
             run.cancel()
         self._publish()
+
+    def _collect_in_thread(self, collector: Collector, context: CheckContext) -> CollectorResult:
+        """Run ``collector``, and close it if the scheduler has stopped meanwhile."""
+        with self._use_lock:
+            if collector.name in self._closed:
+                raise CheckUnavailableError("the checks have stopped")
+            self._running.add(collector.name)
+        try:
+            if collector.is_expensive:
+                lower_thread_priority()
+            return collector.collect(context)
+        finally:
+            with self._use_lock:
+                self._running.discard(collector.name)
+                is_abandoned = collector.name in self._closed
+            if is_abandoned:
+                with suppress(Exception):
+                    collector.close()
 
     def _publish(self) -> None:
         """Report changed findings, and collect more often and in more detail while a critical finding is new."""
@@ -296,8 +310,10 @@ class CheckScheduler:
             self.on_change()
 
     def _close(self) -> None:
-        """Close all collectors, except those whose thread is still using them."""
-        for name, collector in self._collectors.items():
-            if name not in self._running:
-                with suppress(Exception):
-                    collector.close()
+        """Close all collectors. One that is still running is closed by its thread."""
+        with self._use_lock:
+            self._closed.update(self._collectors)
+            unused = [it for name, it in self._collectors.items() if name not in self._running]
+        for collector in unused:
+            with suppress(Exception):
+                collector.close()

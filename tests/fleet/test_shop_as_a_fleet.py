@@ -1,10 +1,8 @@
 """The demo shop is discovered, checked and fixed by the code that any fleet uses, without agents."""
 
 import asyncio
-import gc
 import os
-import warnings
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 
 import pytest
 
@@ -59,15 +57,6 @@ class Actuator:
     async def perform(self, action: Repair) -> None:
         report = await self._executor.perform(ActionKey(os.urandom(32), 0), action)
         assert report.outcome is OutcomeKind.DONE, report.reason
-
-
-@pytest.fixture(scope="module", autouse=True)
-def abandoned_connections() -> Iterator[None]:
-    """Collect the connection of a check that was still running when its executor closed."""
-    yield
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", ResourceWarning)
-        gc.collect()
 
 
 @pytest.fixture

@@ -49,6 +49,21 @@ async def until(condition):
             await asyncio.sleep(0.01)
 
 
+async def test_a_collector_that_outlives_the_scheduler_is_closed_once_after_its_run():
+    release, closed = threading.Event(), []
+    slow = Scripted(action=lambda: release.wait(60) and CollectorResult())
+    slow.close = lambda: closed.append(release.is_set())
+    running = asyncio.create_task(scheduler_of(slow).run())
+    await until(lambda: slow.contexts)
+    running.cancel()
+    await asyncio.wait([running])
+
+    release.set()
+
+    await until(lambda: closed)
+    assert closed == [True]
+
+
 def builder_with(collector):
     builder = ReportBuilder(redact_example, lambda it: it.object.name == "/ignored")
     builder.add(collector)
