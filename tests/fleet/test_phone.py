@@ -47,8 +47,6 @@ autorestart=false
 """
 SETTINGS = """
 name = "tickets"
-[checks]
-host = false  # A parallel test may fill a disk, which would cause another notification.
 [automation]
 low = "ask"
 medium = "ask"
