@@ -11,6 +11,8 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow]
 
 HABIT_S = 25
 """Traffic duration before the first fault. A shorter time gives no baseline."""
+BETWEEN_FAULTS_S = 20
+"""A replay can close an incident later than the agents did, and miss a fault that begins meanwhile."""
 
 
 @pytest.fixture
@@ -23,6 +25,7 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OwnFleet]:
         fleet.stop()
 
 
+@pytest.mark.timeout(300)
 async def test_a_killed_and_a_failing_service_are_each_diagnosed_fixed_and_certified(
     fleet: OwnFleet,
 ) -> None:
@@ -39,6 +42,7 @@ async def test_a_killed_and_a_failing_service_are_each_diagnosed_fixed_and_certi
         fleet.wait_for, "closed        tickets/stock#1: resolved", 60, told
     )
     assert fleet.pid("stock") != before
+    await asyncio.sleep(BETWEEN_FAULTS_S)
 
     # The service keeps running but returns 500, which shows in its callers' spans.
     before = fleet.pid("pricing")
