@@ -19,6 +19,7 @@ from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.expectation import BodyExpectation
 from engine.checks.synthetic.settings import CertificateConfig, FlowConfig, HeartbeatConfig
+from engine.config.deploy_settings import DeployConfig
 from engine.config.host_discovery import DiscoveryConfig, has_options, port_of, with_port
 from engine.config.services import ServiceNameMatcher, manifest_text, read_fleet, take_fleet
 from engine.consensus.cluster.command_triggers import MAX_COMMANDS
@@ -355,6 +356,8 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What was already broken at each run of ``connect``."""
     aws: Annotated[tuple[AwsConfig, ...], msgspec.Meta(max_length=16)] = ()
     """The AWS regions whose new resources are monitored automatically."""
+    deploy: DeployConfig = DeployConfig()
+    """How these settings are deployed to AWS."""
 
     @property
     def workload_scopes(self) -> tuple[WorkloadScope, ...]:

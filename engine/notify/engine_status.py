@@ -402,6 +402,16 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """Why telemetry is stale, as a sentence, if that is known."""
 
 
+class ChannelTest(msgspec.Struct, frozen=True):
+    """The result of the test notification that a deployed notifier sends to one channel."""
+
+    channel: str
+    delivered_ms: int = 0
+    """When the channel accepted the notification, or 0."""
+    error: str = ""
+    """Why the last attempt failed. Empty before the first one has ended."""
+
+
 class NotifierReply(msgspec.Struct, frozen=True, omit_defaults=True):
     """The notifier's reply to an engine status."""
 
@@ -409,3 +419,4 @@ class NotifierReply(msgspec.Struct, frozen=True, omit_defaults=True):
     """Warnings that every screen must show, such as failed deliveries and skipped paging steps."""
     submissions: tuple[bytes, ...] = ()
     """People's responses, signed by the notifier, for the engine to submit to the ledger."""
+    tests: tuple[ChannelTest, ...] = ()

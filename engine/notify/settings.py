@@ -22,6 +22,8 @@ PAGING_CHANNELS = ("pagerduty", "ntfy", "command", "apprise", "mail")
 CHAT_CHANNELS = ("slack", "telegram", "discord")
 """The channels that show one message per incident and edit it in place."""
 CHANNELS = ("slack", "webhook", *PAGING_CHANNELS, "telegram", "discord", "teams")
+TEST_VARIABLE = "IC_NOTIFY_TEST"
+"""The notifier tests each channel once for every value of this environment variable."""
 HANDOVER = "handover"
 """Name for the channels of the policy's ``[handover]`` table, which paging steps cannot use."""
 Seconds = Annotated[int, msgspec.Meta(ge=30, le=7 * 86_400)]
@@ -190,6 +192,8 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The role id, ``@here`` or ``@everyone`` that a page in Discord mentions."""
     ntfy: bool | str = False
     """The URL of the ntfy topic that gets every page, or ``true`` to read the URL from the secret ``ntfy-url``."""
+    sns: str = ""
+    """The ARN of the Amazon SNS topic that gets every page."""
 
     def __post_init__(self) -> None:
         """Reject invalid settings now, rather than failing when a notification is due."""
