@@ -377,11 +377,11 @@ def first_words() -> set[str]:
     return {word for it in COMMANDS for word in (it.name.split()[0], it.released[0])}
 
 
-def make_deployer() -> "Deployer":
+def make_deployer(settings_file: Path | None = None) -> "Deployer":
     """Create the object with which the engine runs AWS deployments that operators request."""
     from infra.deploy.deployer import LocalDeployer
 
-    return LocalDeployer()
+    return LocalDeployer(settings_file=settings_file)
 
 
 def make_drills(paths: "DataPaths") -> "DrillController":

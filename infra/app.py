@@ -10,11 +10,18 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
+import msgspec
 from msgspec import structs
 
 from engine.core.codec import Malformed
 from engine.llm.settings import read_llm_config
-from infra.environments import SWARM_SETTINGS_DIR, Environment, load_environment
+from infra.account_facts import AccountFacts
+from infra.environments import (
+    AccountSettings,
+    Environment,
+    connected_environment,
+    load_environment,
+)
 from infra.findings import read_rule_violations
 from infra.tools import use_bundled_node
 
@@ -23,6 +30,27 @@ __all__ = ["SynthesisFailed", "main", "synthesise"]
 
 class SynthesisFailed(Exception):
     """Synthesis failed because of a cdk-nag rule violation or an inconsistency in the app."""
+
+
+class _Inputs(msgspec.Struct, frozen=True):
+    owner: AccountSettings
+    staged_settings: str
+    facts: AccountFacts
+
+
+def encode_inputs(environment: Environment) -> bytes:
+    """Return the content of the file for ``--inputs``."""
+    staged = str(environment.staged_settings or "")
+    return msgspec.json.encode(_Inputs(environment.owner, staged, environment.facts))
+
+
+def _environment_from(name: str, file: Path | None) -> Environment:
+    if file is None:
+        return load_environment(name)
+    inputs = msgspec.json.decode(file.read_bytes(), type=_Inputs)
+    staged = Path(inputs.staged_settings) if inputs.staged_settings else None
+    found = connected_environment(name, inputs.owner) if staged else load_environment(name)
+    return replace(found, owner=inputs.owner, staged_settings=staged, facts=inputs.facts)
 
 
 def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = False) -> Path:
@@ -44,9 +72,7 @@ def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = F
     if unhealthy and not place.emulated:
         raise ValueError(f"{place.name}: a bad update can only be simulated on the emulator")
     if place.scribe is None:
-        place = replace(
-            place, scribe=read_llm_config(SWARM_SETTINGS_DIR / place.name / "swarm.toml")
-        )
+        place = replace(place, scribe=read_llm_config(place.settings_file))
     use_bundled_node()
     from infra.cdk_app import build_cdk_app
 
@@ -85,12 +111,13 @@ def main(arguments: list[str]) -> int:
             "key, if accounts.toml lists none; meant for the AWS emulator"
         ),
     )
+    parser.add_argument("--inputs", type=Path, help="use what `deploy` has read from the account")
     parser.add_argument("environment")
     parser.add_argument("build")
     parser.add_argument("folder", type=Path)
     args = parser.parse_args(arguments)
     try:
-        place = load_environment(args.environment)
+        place = _environment_from(args.environment, args.inputs)
         if args.operator and not place.owner.operators:
             owner = structs.replace(place.owner, operators=dict([args.operator]))
             place = replace(place, owner=owner)

@@ -16,6 +16,7 @@ from infra.stacks.monitoring import build_monitoring
 from infra.stacks.networking import build_networking
 from infra.stacks.sample_service import build_sample_service
 from infra.stacks.security import build_security
+from infra.stacks.single_task import build_single_task_stacks
 from infra.stacks.storage import build_storage
 from infra.stacks.streams import build_streams
 from infra.stacks.tunnel import build_tunnel
@@ -67,8 +68,25 @@ def build_cdk_app(
         },
     )
     part = StackContext(
-        app, environment, build, stage_functions(scratch), stage_image(scratch), unhealthy
+        app,
+        environment,
+        build,
+        stage_functions(scratch),
+        stage_image(scratch, environment.staged_settings),
+        unhealthy,
     )
+    if environment.is_single_task:
+        build_single_task_stacks(part)
+    else:
+        _build_distributed_stacks(part)
+    # A rule violation fails the synthesis, so no assembly can have an unresolved finding.
+    cdk.Validations.of(app).add_plugins(
+        cdk_nag.AwsSolutionsChecks(app, write_suppressions_to_cloud_formation=True)
+    )
+    return app
+
+
+def _build_distributed_stacks(part: StackContext) -> None:
     security = build_security(part)
     storage = build_storage(part, security)
     streams = build_streams(part, security)
@@ -80,12 +98,7 @@ def build_cdk_app(
         used.append(harness)
     compute = build_compute(part, security, networking, *used)
     build_tunnel(part, security, networking, compute.stack)
-    if environment.emulated:
+    if part.environment.starts_emulator:
         build_sample_service(part, security, networking, streams)
     build_documents(part, monitoring)
     build_api(part, security, storage, streams, monitoring)
-    # A rule violation fails the synthesis, so no assembly can have an unresolved finding.
-    cdk.Validations.of(app).add_plugins(
-        cdk_nag.AwsSolutionsChecks(app, write_suppressions_to_cloud_formation=True)
-    )
-    return app

@@ -1,12 +1,12 @@
 """The deployment environments, as immutable values that are validated on creation.
 
 Project-level choices are defined here: sizes, budgets, approvals and protection. The user's
-account, region and addresses are in ``infra/accounts.toml``. The target account is thus fixed in a
+account and region are in the settings or in ``infra/accounts.toml``. The target is thus fixed in a
 file, and a typo cannot select a wrong one.
 """
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from pathlib import Path
 from typing import Literal
@@ -16,6 +16,7 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import read_toml
 from engine.llm.settings import LlmConfig as ScribeModels
+from infra.account_facts import AccountFacts
 from infra.models import DEFAULT_MODELS, BedrockModelIds
 from infra.placement import Placement, ResourceSizes, fargate_memory_mib, place_agents
 
@@ -37,6 +38,7 @@ __all__ = [
 ACCOUNTS_FILE = Path(__file__).with_name("accounts.toml")
 SWARM_SETTINGS_DIR = Path(__file__).resolve().parents[1] / "assets" / "watched"
 """Has a directory per environment with the swarm's settings: monitored services, actions and LLMs."""
+SETTINGS_NAME = "swarm.toml"
 LOCAL_ACCOUNT = "123456789012"
 """The emulator's account ID. AWS reserves this number for documentation."""
 MAX_BAKE_S = 24 * 3600
@@ -152,6 +154,13 @@ class Environment:
     """Whether a deployment requires a working tree without uncommitted changes."""
     scribe: ScribeModels | None = None
     """The LLM worker's model settings, from the swarm's settings. None if no LLM is configured."""
+    is_single_task: bool = False
+    user_settings: Path | None = None
+    """The file that ``connect --aws`` has written. Without one, the settings are in ``SWARM_SETTINGS_DIR``."""
+    staged_settings: Path | None = None
+    """The directory with the copy of that file that is deployed."""
+    profile: str = ""
+    facts: AccountFacts = field(default_factory=AccountFacts)
     placement: Placement = field(init=False)
 
     def __post_init__(self) -> None:
@@ -186,6 +195,16 @@ class Environment:
         if self.protected and self.approval is DeployApprovalPolicy.NONE:
             return "a protected environment must require approval"
         return self.owner.objection()
+
+    @property
+    def starts_emulator(self) -> bool:
+        """Whether ``deploy`` runs the emulator itself, instead of using the one that the credentials select."""
+        return self.emulated and not (self.user_settings or self.staged_settings)
+
+    @property
+    def settings_file(self) -> Path:
+        """The settings with which the deployed engine runs."""
+        return (self.staged_settings or SWARM_SETTINGS_DIR / self.name) / SETTINGS_NAME
 
     @property
     def scribe_is_guarded(self) -> bool:
@@ -226,7 +245,9 @@ class Environment:
     @property
     def zones(self) -> tuple[str, ...]:
         """The full names of the availability zones in use."""
-        return tuple(f"{self.region}{letter}" for letter in self.zone_letters)
+        return self.facts.network.zones or tuple(
+            f"{self.region}{letter}" for letter in self.zone_letters
+        )
 
     @property
     def traitors(self) -> int:
@@ -253,7 +274,11 @@ _LARGE = ResourceSizes(
     log_days=365,
 )
 
-NAMES = ("local", "dev", "staging", "prod")
+_SINGLE_TASK = replace(
+    _SMALL, engine_memory_mib=2048, kinesis_shards=0, nat_gateways=0, log_days=30
+)
+NAMES = ("local", "dev", "staging", "prod", "small")
+"""New names go last, because the position decides the tunnel's port."""
 
 
 def load_environment(name: str, owners: dict[str, AccountSettings] | None = None) -> Environment:
@@ -282,6 +307,15 @@ def load_environment(name: str, owners: dict[str, AccountSettings] | None = None
         return _aws_environment(name, owner)
     except ValueError as error:
         raise Malformed(f"{ACCOUNTS_FILE}: {error}") from None
+
+
+def connected_environment(name: str, owner: AccountSettings) -> Environment:
+    """Return the environment for the account that ``connect --aws`` has found, which may be an emulator's."""
+    try:
+        found = _aws_environment(name, owner, emulated=owner.account == LOCAL_ACCOUNT)
+    except ValueError as error:
+        raise Malformed(str(error)) from None
+    return replace(found, bake_s=_local_environment().bake_s) if found.emulated else found
 
 
 def _resolve_account_settings(name: str, owners: dict[str, AccountSettings]) -> AccountSettings:
@@ -329,6 +363,7 @@ def _local_environment() -> Environment:
             account=LOCAL_ACCOUNT,
             region="us-east-1",
             repository="example/local",
+            alarm_address="on-call@example.com",
             # These features are free in the emulator, so enable them to exercise them.
             guardrail=True,
             knowledge_base=True,
@@ -348,12 +383,23 @@ def _local_environment() -> Environment:
     )
 
 
-def _aws_environment(name: str, owner: AccountSettings) -> Environment:
+def _aws_environment(name: str, owner: AccountSettings, *, emulated: bool = False) -> Environment:
+    if name == "small":
+        if owner.knowledge_base:
+            raise ValueError("small has no knowledge base. Remove knowledge_base, or deploy dev")
+        return replace(
+            _aws_environment("dev", owner, emulated=emulated),
+            name=name,
+            zone_letters="ab",
+            sizes=_SINGLE_TASK,
+            budget_usd_per_month=75,
+            is_single_task=True,
+        )
     if name == "dev":
         return Environment(
             name=name,
             owner=owner,
-            emulated=False,
+            emulated=emulated,
             agents=5,
             # Two of the five agents share a zone. If that zone fails, the swarm stalls until it is
             # back.
@@ -371,7 +417,7 @@ def _aws_environment(name: str, owner: AccountSettings) -> Environment:
     return Environment(
         name=name,
         owner=owner,
-        emulated=False,
+        emulated=emulated,
         # n = 10, f = 3, quorum 7: four zones hold 3, 3, 2, 2, so any one may be lost.
         agents=10,
         zone_letters="abcd",

@@ -28,6 +28,8 @@ HARNESS_RESOURCE_TYPE = "AWS::BedrockAgentCore::Harness"
 
 PORT_FORWARDING_DOCUMENT = "AWS-StartPortForwardingSessionToRemoteHost"
 """The only Systems Manager document that UI clients may use to connect."""
+SETTINGS_OUTPUT = "DeployedSettings"
+"""The stack output with the digest of the deployed settings. An engine without it sends no report."""
 STREAM_PORT = 8700
 """The engine's TLS port for UI clients. It admits only users whose key is in the ledger."""
 

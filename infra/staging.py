@@ -22,6 +22,7 @@ IMAGE_PARTS = (
 
 They cover the headless engine, the agents and the actuator, plus ``evaluate`` for their recordings.
 """
+IMAGE_USER_SETTINGS = "settings"
 _IGNORED_FILES = shutil.ignore_patterns("__pycache__", "*.pyc")
 
 
@@ -41,7 +42,7 @@ def stage_functions(scratch: Path) -> Path:
     return folder
 
 
-def stage_image(scratch: Path) -> Path:
+def stage_image(scratch: Path, settings: Path | None = None) -> Path:
     """Stage the image's build context (code, pinned requirements, ``Dockerfile``) and return it."""
     folder = scratch / "image"
     folder.mkdir(parents=True)
@@ -52,5 +53,7 @@ def stage_image(scratch: Path) -> Path:
         else:
             (folder / name).parent.mkdir(exist_ok=True)
             shutil.copy(source, folder / name)
+    if settings is not None:
+        shutil.copytree(settings, folder / IMAGE_USER_SETTINGS)
     shutil.copy(REPOSITORY / "infra" / "image" / "Dockerfile", folder)
     return folder

@@ -21,7 +21,7 @@ __all__ = [
 
 LOCAL = "local"
 """Name of the environment that runs in an emulator and holds no real resources."""
-ENVIRONMENT_ORDER = ("local", "dev", "staging", "prod")
+ENVIRONMENT_ORDER = ("local", "small", "dev", "staging", "prod")
 
 
 def environment_row(state: ScreenState, environment: str) -> DeployRow | None:

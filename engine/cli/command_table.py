@@ -658,6 +658,7 @@ COMMANDS = (
         "deploy Incident Commander to AWS with the CDK, and manage the deployment",
         "infra.cli",
         (
+            "deploy apply small --email oncall@example.com --vpc vpc-0a1b2c3d",
             "deploy apply local",
             "deploy health local",
             "deploy plan dev",

@@ -163,7 +163,7 @@ def _connect_account(args: argparse.Namespace, scope: "AwsConfig") -> int:
     if args.keep:
         raise CommandError(
             "--install cannot be used with --aws, because the installed service would not have "
-            f"your credentials. Run `{COMMAND} serve engine` where a role is available",
+            f"your credentials. Run `{COMMAND} deploy apply small` to monitor from inside the account",
             exit_code=2,
         )
     if args.rights:

@@ -161,6 +161,7 @@ def _show(survey: Survey, names: dict[Key, str], total: int) -> None:
     print(
         f"Polling costs about ${monthly_usd(survey.account.resources.values()):,.2f} a month at list prices.",
         f"For the IAM policies, run: {COMMAND} connect --aws --print-permissions",
+        f"To monitor from inside the account, run: {COMMAND} deploy apply small --email ADDRESS",
         sep="\n",
         flush=True,
     )

@@ -21,7 +21,12 @@ from engine.cli.component import (
 from engine.cli.instance_config import data_dir_for, pending_settings
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.config.loader import prepare, settings_of
-from engine.consensus.cluster.bootstrap import agent_roster, bootstrap_cluster, publish_key
+from engine.consensus.cluster.bootstrap import (
+    DISTRIBUTED_WAIT_S,
+    agent_roster,
+    bootstrap_cluster,
+    publish_key,
+)
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.core.codec import Malformed
@@ -30,11 +35,12 @@ from engine.core.net.access import ListenConfig, is_loopback
 from engine.core.net.certificates import own_certificate
 from engine.core.paths import DataPaths
 from engine.core.process import event_loop
-from engine.core.process.instance_lock import lock_holder_pid, try_lock
+from engine.core.process.instance_lock import acquire_instance_lock, lock_holder_pid, try_lock
 from engine.core.process.release import release_running, restart_if_requested
 from engine.core.process.terminal import ends_with_terminal
 from engine.core.signing import Ed25519Signer, KeyFileError
 from engine.core.types import AuthorId
+from engine.server.data_dir.fencing import run_as_sole_owner
 from engine.server.data_dir.ownership import (
     close_to_other_users,
     give_to_engine_user,
@@ -162,7 +168,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="NAME=KEY",
         help=(
             "register a first operator (a person who may approve fixes) by name and public "
-            "key; needs --bus (default: the engine creates a key)"
+            "key; needs --bus or --single-task (default: the engine creates a key)"
+        ),
+    )
+    parser.add_argument(
+        "--single-task",
+        action="store_true",
+        help=(
+            "run as a replaceable task whose data directory is on a network file system: wait for "
+            "the previous task, stop if another takes over, and start no drills or deployments"
         ),
     )
     add_distributed_arguments(parser)
@@ -214,9 +228,12 @@ def run(args: argparse.Namespace) -> int:
         everybody = [agent for agent, _ in agent_roster(size)]
         abroad = DistributedSetup(args.bus, args.actuator, dict(args.operator))
         engine = run_engine(paths, size, everybody, listen, abroad=abroad)
+    elif _is_single_task(args):
+        engine = run_engine(paths, size, args.elsewhere, listen, operators=dict(args.operator))
+        engine = run_as_sole_owner(paths.engine, engine)
     else:
         # main.py injects both, so the engine does not depend on cloud or fault-injection code.
-        deployer, drills = args.make_deployer(), args.make_drills(paths)
+        deployer, drills = args.make_deployer(args.config), args.make_drills(paths)
         engine = run_engine(
             paths, size, args.elsewhere, listen, deployer, drills, isolated=isolated
         )
@@ -256,13 +273,20 @@ def _register(args: argparse.Namespace, paths: DataPaths) -> Path | None:
     return registration
 
 
-def _lock_data_dir(paths: DataPaths) -> None:
+def _is_single_task(args: argparse.Namespace) -> bool:
+    return getattr(args, "single_task", False)
+
+
+def _lock_data_dir(paths: DataPaths, args: argparse.Namespace) -> None:
     """Lock the data directory against other engines until this process exits.
 
     Raises:
         CommandError: Another engine already holds the lock.
     """
     paths.make_private(paths.engine)
+    if _is_single_task(args):
+        asyncio.run(acquire_instance_lock(paths.engine, "engine", DISTRIBUTED_WAIT_S))
+        return
     if try_lock(paths.engine):
         if os.geteuid() == 0:
             reclaim_ownership(paths)  # Root's processes must not work in other users' directories.
@@ -331,7 +355,7 @@ def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
         raise CommandError(
             "--bus and --actuator must be used together; give both or neither", exit_code=2
         )
-    if args.operator and not args.bus:
+    if args.operator and not (args.bus or _is_single_task(args)):
         raise CommandError(
             "--operator needs --bus. Without --bus, the owner of the data directory is "
             "the operator",
@@ -342,14 +366,14 @@ def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
             raise CommandError("either --config FILE or --data-dir DIR is required", exit_code=2)
         paths = paths_of(args)
         if not args.bus:
-            _lock_data_dir(paths)
+            _lock_data_dir(paths, args)
         settings = settings_of(paths) if args.agents is None else None
         return paths, args.agents or (settings.agents if settings is not None else DEFAULT_SIZE)
     try:
         root = args.run_dir or data_dir_for(args.config)
         paths = DataPaths(root, private_dir_of(args)).make()
         if not args.bus and args.hand_to is None:
-            _lock_data_dir(paths)  # Lock before rewriting its files.
+            _lock_data_dir(paths, args)  # Lock before rewriting its files.
         # With --owner, root would have to open the ledger of the engine's user.
         notes = [] if args.hand_to else [*pending_settings(paths, args.config).lines(args.config)]
         settings = prepare(args.config, paths)

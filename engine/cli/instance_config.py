@@ -1,21 +1,17 @@
 """Finds a settings file's data directory, and the edits that its instance has not applied yet."""
 
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
 import platformdirs
 
-from engine.config.loader import read_settings, with_bindings
+from engine.config.loader import read_settings
+from engine.config.pending import pending_changes
 from engine.consensus.cluster import genesis
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_changes import (
-    differences,
-    merge_discovered_services,
-    merge_remote_services,
-)
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
-from engine.consensus.cluster.policy import Rules, describe_policy_changes, read_rules
+from engine.consensus.cluster.policy import Rules, read_rules
 from engine.consensus.ledger.sqlite import LedgerDamaged, open_ledger
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -57,19 +53,11 @@ def pending_settings(paths: DataPaths, config: Path) -> PendingSettings:
     Raises:
         Malformed: The file is invalid.
     """
-    settings, wanted, rules = read_settings(config)
+    wanted = read_settings(config)
     now = read_active_config(paths)
     if now is None:
         return PendingSettings()
-    pinned = {it.name for it in now.fleet.service if it.bound}
-    wanted = merge_remote_services(with_bindings(wanted, settings), now.fleet)
-    wanted = merge_discovered_services(wanted, now.fleet)
-    changes = differences(
-        _comparable_manifest(now.fleet, pinned), _comparable_manifest(wanted, pinned)
-    )
-    return PendingSettings(
-        tuple(changes), ", ".join(describe_policy_changes(now.rules, rules.ordered))
-    )
+    return PendingSettings(*pending_changes(wanted, now.fleet, now.rules))
 
 
 class ActiveConfig(msgspec.Struct, frozen=True):
@@ -99,20 +87,3 @@ def read_active_config(paths: DataPaths) -> ActiveConfig | None:
         return None
     changed = amendments_of(constitution)
     return ActiveConfig(changed.fleet or fleet, changed.rules or policy, changed.rules is not None)
-
-
-def _comparable_manifest(manifest: Manifest, pinned: Container[str]) -> Manifest:
-    """Return the service list without the fields that do not count as a settings change.
-
-    These are releases, automation modes and how each call was discovered. The link from a service
-    to its container or process is kept only for the services listed in ``pinned``.
-    """
-    services = tuple(
-        msgspec.structs.replace(
-            it, release="-", may={}, bound=it.bound if it.name in pinned else ""
-        )
-        for it in manifest.service
-    )
-    calls = sorted((it.caller, it.callee, it.protocol) for it in manifest.call)
-    known = tuple(type(it)(*call) for it, call in zip(manifest.call, calls, strict=True))
-    return msgspec.structs.replace(manifest, service=services, call=known)

@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import msgspec
 import structlog
 from msgspec.structs import replace
 
@@ -23,10 +24,12 @@ from engine.agents.planning_schedule import PlanningSchedule
 from engine.config.loader import (
     EngineSettings,
     demo_settings_of,
+    read_settings,
     repository_of,
     services_with_unapplied_bindings,
     settings_of,
 )
+from engine.config.pending import pending_changes
 from engine.config.reload import watch_settings
 from engine.consensus.bus.nats import NatsBus
 from engine.consensus.cluster import bootstrap
@@ -43,6 +46,7 @@ from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
+from engine.core.aws.deployment_report import REPORT
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
 from engine.core.installation import COMMAND
@@ -106,6 +110,7 @@ from engine.server.operators.remote_reads import RemoteReadRunner
 from engine.server.telemetry.demo_telemetry import collect_demo
 from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.server.views.commit_lookup import CommitLookup
+from engine.server.views.deployment_status import deployment_report
 from engine.server.views.finding_texts import FindingTexts
 from engine.server.views.incident_logs import IncidentLogs
 from engine.server.views.investigation_queue import InvestigationQueue
@@ -724,8 +729,9 @@ class Engine:
 
         rng = random.Random()
         if (home := aws_environment_from(os.environ)) is not None:
+            attributes = partial(self._heartbeat_attributes, self._deployed_settings())
             publisher = MetricsPublisher(
-                home, client, self._has_quorum, self._clock, rng, self._known_by
+                home, client, self._has_quorum, self._clock, rng, attributes
             )
             tasks.create_task(publisher.run())
         if settings.mirror is not None:
@@ -748,6 +754,30 @@ class Engine:
 
     def _has_quorum(self) -> bool | None:
         return None if self._shown.swarm is None else self._shown.swarm.ready
+
+    def _deployed_settings(self) -> tuple[EngineSettings, Manifest, Rules] | None:
+        try:
+            return read_settings(
+                Path(self._paths.settings_place.read_text(encoding="utf-8").strip())
+            )
+        except (OSError, Malformed) as error:
+            log.warning("settings_unreadable", why=str(error))
+            return None
+
+    def _heartbeat_attributes(
+        self, deployed: tuple[EngineSettings, Manifest, Rules] | None
+    ) -> Mapping[str, str]:
+        if deployed is None:
+            return self._known_by()
+        report = deployment_report(
+            self._settings or deployed[0],
+            lambda it: self._window.knows_status(it, self._clock.unix_ms()),
+            self._findings.reports.values(),
+            self._informer.reply,
+            pending_changes(deployed, self._council.manifest, self._council.rules),
+            has_quorum=bool(self._has_quorum()),
+        )
+        return {**self._known_by(), REPORT: msgspec.json.encode(report).decode()}
 
     def _known_by(self) -> Mapping[str, str]:
         """Return the cluster ID and TLS certificate by which remote clients identify this engine.

@@ -206,12 +206,14 @@ async def run_engine(
     drills: DrillController | None = None,
     abroad: DistributedSetup | None = None,
     isolated: IsolatedProcesses | None = None,
+    operators: Mapping[AuthorId, bytes] = MappingProxyType({}),
 ) -> None:
     """Start the child processes and run the engine for a data directory, until cancelled.
 
     ``size`` is the number of agents. Some agents, and the actuator, may be started externally
     (``elsewhere``). The addresses of an external message bus and actuator are optional
-    (``abroad``). ``isolated`` comes from ``start_launcher``.
+    (``abroad``). ``isolated`` comes from ``start_launcher``. ``operators`` are the first
+    operators of a swarm on one machine.
 
     Raises:
         Malformed: A file in the data directory is invalid or does not match the hash recorded at bootstrap.
@@ -232,6 +234,8 @@ async def run_engine(
         if isolated
         else Supervisor(clock, changed, forks)
     )
+    supervisor.shares_stderr = "IC_ENVIRONMENT" in os.environ  # On AWS, nobody can open a log file.
+    operators = abroad.operators if abroad is not None else operators
     orders, models = notify_settings_of(paths), llm_settings_of(paths)
     hidden = ExitStack()
     if abroad is not None:
@@ -258,7 +262,6 @@ async def run_engine(
             supervisor.add(llm_worker_child(paths, models_key))
         if not paths.genesis.exists():
             manifest = read_manifest(paths.manifest)
-            operators = abroad.operators if abroad is not None else {}
             for name, key in operators.items():
                 bootstrap.publish_public_key(paths, name, key)
             await bootstrap.bootstrap_cluster(
@@ -291,7 +294,7 @@ async def run_engine(
                     drills,
                     knock,
                     has_teller=orders is not None,
-                    named_operators=abroad.operators if abroad is not None else None,
+                    named_operators=operators,
                 ).run()
         finally:
             await bus.close()

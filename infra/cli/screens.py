@@ -16,12 +16,13 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.signing import KeyFileError
 from engine.stream.saved_engines import SavedEngines
+from infra.connected.selection import STAGED_SETTINGS
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.deploy.context import connect_to_account
 from infra.deploy.journal import DeployRunStore
 from infra.deploy.source import REPOSITORY
 from infra.environments import Environment
-from infra.names import ResourceNames
+from infra.names import SETTINGS_OUTPUT, ResourceNames
 from infra.screens.identity import (
     EngineNotDeployed,
     operator_setup_hint,
@@ -81,6 +82,11 @@ def _connect(
         return 0
     if not place.emulated:
         require_plugin()
+    commands = (
+        _activation(place, shelf, cloud)
+        if getattr(args, "verb", "") == "activate"
+        else [_client_command(args)]
+    )
     _require_free_port(port, names.prefix)
     _exit_on_signal()
     with open_tunnel(cloud, names, port, shelf.make().path / f"tunnel-{port}.log", _print_line):
@@ -92,7 +98,24 @@ def _connect(
         if port != tunnel_port(place):
             there += f"@wss://127.0.0.1:{port}"
         _print_line(f"tunnel open: other commands can use it with --connect {there}")
-        return _run_command(*_client_command(args), "--connect", there)
+        return next(filter(None, (_run_command(*it, "--connect", there) for it in commands)), 0)
+
+
+def _activation(
+    environment: Environment, store: DeployRunStore, cloud: AwsAccountClient
+) -> list[Sequence[str]]:
+    """Return the commands that put the deployed fleet and policy into the ledger."""
+    file = environment.settings_file
+    if environment.user_settings is not None:
+        digest = cloud.outputs([ResourceNames(environment).stack("Compute")]).get(
+            SETTINGS_OUTPUT, ""
+        )
+        file = store.path / STAGED_SETTINGS / digest / file.name
+    if not file.exists():
+        raise CommandError(
+            f"this machine does not have the deployed settings. First run {COMMAND} deploy apply {environment.name}"
+        )
+    return [(it, "set", str(file)) for it in ("fleet", "policy")]
 
 
 def _client_command(args: argparse.Namespace) -> Sequence[str]:

@@ -7,6 +7,7 @@ import argparse
 import sys
 import tempfile
 import time
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -34,7 +35,7 @@ from infra.deploy.run import (
     DeployRunState,
     DeployStopped,
 )
-from infra.environments import Environment, load_environment
+from infra.environments import Environment
 
 if TYPE_CHECKING:
     from infra.deploy.runner import ApprovalPrompt, DeploymentRequest
@@ -56,12 +57,12 @@ def run_subcommand(args: argparse.Namespace) -> int:
     try:
         if args.verb == "history":
             return _history(args, shelf)
-        place = load_environment(args.environment)
+        place = _environment(args, shelf)
         if args.verb == "health":
             return _health(args, place, shelf)
         if args.verb in ("pause", "resume"):
             return _pause_or_resume(args, place, shelf)
-        if args.verb == "screens":
+        if args.verb in ("screens", "activate"):
             from infra.cli.screens import connect_to_deployment
 
             return connect_to_deployment(args, place, shelf)
@@ -70,6 +71,32 @@ def run_subcommand(args: argparse.Namespace) -> int:
         return _run(args, place, shelf)
     except (Malformed, ValueError) as error:
         raise CommandError(str(error)) from None
+
+
+def _environment(args: argparse.Namespace, store: DeployRunStore) -> Environment:
+    """Return the selected environment. With the user's own settings, that user is its first operator."""
+    from engine.stream.saved_engines import SavedEngines
+    from infra.connected.selection import select_environment
+    from infra.connected.settings import save_options
+    from infra.operator_key import local_operator_entry
+
+    found = select_environment(store, getattr(args, "config", None))
+    deploys = args.verb in ("plan", "apply")
+    options = {
+        name: it for name in ("email", "vpc") if (it := getattr(args, name, None)) is not None
+    }
+    if options and not (deploys and found.user_settings):
+        raise CommandError(
+            f"--{min(options)} needs plan or apply, and the settings of connect --aws", exit_code=2
+        )
+    if (file := found.user_settings) is None:
+        return found
+    if deploys:
+        found = select_environment(store, file)  # Its profile may have been edited.
+    if options:
+        save_options(file, options)
+    operators = found.owner.operators or dict([local_operator_entry(found, SavedEngines())])
+    return replace(found, owner=msgspec.structs.replace(found.owner, operators=operators))
 
 
 def _print_line(line: str) -> None:
@@ -81,6 +108,7 @@ def _print_line(line: str) -> None:
 
 def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) -> int:
     from infra.cli.pausing import require_not_paused
+    from infra.connected.selection import SELECTION_FILE
     from infra.deploy.context import open_deployment_context, stop_emulator
     from infra.deploy.local_lock import DeployLockHeld
     from infra.localaws import LocalAwsFailed
@@ -102,9 +130,11 @@ def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) ->
         raise
     except OSError as error:
         raise CommandError(f"{error}; {_latest_run_status(shelf)}") from None
-    if place.emulated and kind is DeployKind.DESTROY and run.well:
+    if place.starts_emulator and kind is DeployKind.DESTROY and run.well:
         stop_emulator(shelf)
         _print_line("stopped the emulator")
+    if kind is DeployKind.DESTROY and run.well:
+        (shelf.path / SELECTION_FILE).unlink(missing_ok=True)
     return _report_outcome(args, place, run, conductor.folder)
 
 
@@ -124,11 +154,11 @@ def _validate_request(
     if kind is DeployKind.DESTROY and place.protected:
         raise CommandError(f"{place.name} is protected, so this command cannot destroy it")
     named = place.approval is DeployApprovalPolicy.TYPED_NAME or (
-        kind is DeployKind.DESTROY and not place.emulated
+        kind is DeployKind.DESTROY and not place.starts_emulator
     )
     if kind in (DeployKind.DESTROY, DeployKind.ROLLBACK) and named and args.confirm != place.name:
         raise CommandError(f"confirm with the environment's name: --confirm {place.name}")
-    if kind is DeployKind.DESTROY and place.emulated:
+    if kind is DeployKind.DESTROY and place.starts_emulator:
         from infra.localaws import find_local_aws
 
         if find_local_aws(shelf.emulator) is None:
@@ -153,8 +183,10 @@ def _report_outcome(
         print(summarise_checks(run.findings))
     if run.well:
         _print_line(f"run {run.number}: {run.phase.value}, build {run.build}")
-        if place.emulated and run.phase is DeployPhase.DONE:
+        if place.starts_emulator and run.phase is DeployPhase.DONE:
             print(f"the emulator is still running; stop it with {COMMAND} deploy destroy local")
+        elif run.phase is DeployPhase.DONE:
+            print(f"open its console with {COMMAND} deploy screens {place.name}")
         return 0
     remedy = f"; {run.remedy}" if run.remedy else ""
     raise CommandError(f"run {run.number} {run.phase.value}: {run.reason}{remedy}")
@@ -278,21 +310,27 @@ def _health(args: argparse.Namespace, place: Environment, shelf: DeployRunStore)
 
 def _compare(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) -> int:
     """Show what a deployment would change, using only read permissions."""
+    from botocore.exceptions import BotoCoreError, ClientError
+
     from infra.app import SynthesisFailed, synthesise
+    from infra.connected.facts import with_account_facts, with_staged_settings
+    from infra.connected.selection import STAGED_SETTINGS
     from infra.deploy.cloud import CloudFailed
-    from infra.deploy.context import connect_to_account
+    from infra.deploy.context import connect_to_account, deployed_source
     from infra.deploy.planning import plan_from_templates
-    from infra.deploy.source import REPOSITORY, source_of
     from infra.target import WrongTarget
 
     try:
         cloud = connect_to_account(place, shelf)
         with tempfile.TemporaryDirectory() as scratch:
+            if args.assembly is None and (place.user_settings or place.settings_file.exists()):
+                place = with_staged_settings(place, cloud, shelf.make().path / STAGED_SETTINGS)
+                place = with_account_facts(place, cloud, _print_line)
             assembly = args.assembly or synthesise(
-                place, source_of(REPOSITORY).build, Path(scratch, "assembly")
+                place, deployed_source(place).build, Path(scratch, "assembly")
             )
             plan = plan_from_templates(cloud, place, assembly)
-    except (WrongTarget, CloudFailed, SynthesisFailed) as error:
+    except (WrongTarget, CloudFailed, SynthesisFailed, BotoCoreError, ClientError) as error:
         raise CommandError(str(error)) from None
     for line in plan_lines(
         plan, "cannot be approved: only templates were compared, and no change set was created"

@@ -145,13 +145,17 @@ def template_of(stack: AssemblyStack) -> dict[str, Any]:
 
 
 def build_of(folder: Path) -> str:
-    """Return the build identifier that an assembly's Lambda functions report, or ``""`` if none does.
+    """Return the build identifier that an assembly's tasks or functions report, or ``""`` if none does.
 
     Raises:
         Malformed: The directory is not a valid assembly.
     """
     for stack in stacks_of(folder):
         for resource in template_of(stack).get("Resources", {}).values():
+            for container in resource.get("Properties", {}).get("ContainerDefinitions", ()):
+                for variable in container.get("Environment", ()):
+                    if variable["Name"] == "IC_BUILD":
+                        return str(variable["Value"])
             if resource.get("Type") == "AWS::Lambda::Function":
                 settings = resource.get("Properties", {}).get("Environment", {})
                 build = settings.get("Variables", {}).get("BUILD")

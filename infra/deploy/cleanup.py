@@ -43,7 +43,7 @@ def empty_buckets(
     Raises:
         CloudFailed: AWS rejects a request.
     """
-    if names.environment.removal is DataRemovalPolicy.RETAIN:
+    if names.environment.removal is DataRemovalPolicy.RETAIN or names.environment.is_single_task:
         return
     for bucket in (names.archive_bucket, names.access_log_bucket):
         try:

@@ -15,6 +15,9 @@ from msgspec.structs import replace
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.stream.saved_engines import SavedEngines
+from infra.app import encode_inputs
+from infra.connected.facts import with_account_facts, with_staged_settings
+from infra.connected.selection import STAGED_SETTINGS, remember_selection
 from infra.deploy.assembly import build_of, stacks_of, template_of
 from infra.deploy.cdk import CdkRunner
 from infra.deploy.cloud import LOOPBACK_POLL_S, POLL_S, AwsAccountClient, CloudFailed
@@ -26,7 +29,7 @@ from infra.deploy.pause_plan import workloads_of
 from infra.deploy.report import HealthReport
 from infra.deploy.run import DeployCheckResult, DeployCheckVerdict
 from infra.deploy.runner import ApprovalPrompt, DeploymentRunner
-from infra.deploy.source import REPOSITORY, source_of
+from infra.deploy.source import REPOSITORY, SourceRevision, source_of
 from infra.deploy.steps import DeploymentSpec, DeployStepExecutor
 from infra.environments import Environment
 from infra.localaws import find_local_aws, start_local_aws, stop_local_aws
@@ -79,13 +82,19 @@ def open_deployment_context(
     _verify_account(place, cloud)
     tell(f"target: {describe_target(place)}")
     rehearsal = ["--unhealthy"] if args.rehearse_bad_update else []
+    if place.user_settings is not None and args.verb in ("plan", "apply"):
+        tell(f"settings: {place.user_settings}")
+        place = with_staged_settings(place, cloud, shelf.path / STAGED_SETTINGS)
+        remember_selection(shelf, place)
 
     def application(name: str, build: str) -> list[str]:
         # The user who starts the emulator becomes the operator of the swarm in it.
         commands = (
             ["--operator", *local_operator_entry(place, SavedEngines())] if place.emulated else []
         )
-        return _synth_command(name, build, [*rehearsal, *commands])
+        inputs = shelf.path.resolve() / "inputs.json"
+        write_durably(inputs, encode_inputs(with_account_facts(place, cloud, tell)))
+        return _synth_command(name, build, [*rehearsal, *commands, "--inputs", str(inputs)])
 
     script = DeploymentSpec(
         application=application,
@@ -100,8 +109,9 @@ def open_deployment_context(
         ),
         orphans=_parse_orphans(args.orphan),
         assembly=_assembly_path(args.assembly),
+        may_bootstrap=getattr(args, "bootstrap", False),
     )
-    source = source_of(REPOSITORY)
+    source = deployed_source(place)
     if args.assembly is not None:
         # An external assembly may come from other sources, so health checks must expect its own
         # build ID.
@@ -122,6 +132,12 @@ def open_deployment_context(
     return DeploymentContext(cloud, DeploymentRunner(place, shelf, cloud, source, steps, tell, ask))
 
 
+def deployed_source(environment: Environment) -> SourceRevision:
+    """Return the revision of the code, with the digest of the user's settings in its build."""
+    source, staged = source_of(REPOSITORY), environment.staged_settings
+    return source._replace(build=f"{source.build}-{staged.name}") if staged else source
+
+
 def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountClient:
     """Return an AWS client for the given environment.
 
@@ -131,7 +147,7 @@ def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountC
         Malformed: The emulator is not running.
         WrongTarget: The credentials or endpoint do not match the environment.
     """
-    if place.emulated and find_local_aws(shelf.emulator) is None:
+    if place.starts_emulator and find_local_aws(shelf.emulator) is None:
         raise Malformed(f"the emulator is not running. Start it with {COMMAND} deploy apply local")
     cloud = _cloud(place, _target_variables(place, shelf, lambda _: None))
     _verify_account(place, cloud)
@@ -207,7 +223,20 @@ def _target_variables(
 
     For an emulated environment, this starts the emulator if necessary.
     """
-    if not place.emulated:
+    if place.user_settings is not None:
+        if (
+            place.profile
+        ):  # As with --profile, the profile takes precedence over keys in the environment.
+            for name in (
+                "AWS_ACCESS_KEY_ID",
+                "AWS_SECRET_ACCESS_KEY",
+                "AWS_SESSION_TOKEN",
+                "AWS_DEFAULT_PROFILE",
+            ):
+                os.environ.pop(name, None)
+            os.environ["AWS_PROFILE"] = place.profile
+        os.environ.update(AWS_REGION=place.region, AWS_DEFAULT_REGION=place.region)
+    if not place.starts_emulator:
         os.environ.setdefault("AWS_REGION", place.region)
         os.environ.setdefault("AWS_DEFAULT_REGION", place.region)
         return {"AWS_REGION": os.environ["AWS_REGION"]}
@@ -225,7 +254,12 @@ def _target_variables(
 
 def _cloud(place: Environment, variables: dict[str, str]) -> AwsAccountClient:
     poll_s = LOOPBACK_POLL_S if place.emulated else POLL_S
-    return AwsAccountClient(boto3.Session(region_name=variables.get("AWS_REGION")), poll_s=poll_s)
+    try:
+        return AwsAccountClient(
+            boto3.Session(region_name=variables.get("AWS_REGION")), poll_s=poll_s
+        )
+    except BotoCoreError as error:
+        raise WrongTarget(f"{error}. Check ~/.aws/config") from None
 
 
 def _synth_command(name: str, build: str, rehearsal: Sequence[str]) -> list[str]:

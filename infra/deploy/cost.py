@@ -2,14 +2,15 @@
 
 Prices are us-east-1 on-demand list prices for Linux on x86, from the AWS pricing pages, at 730
 hours per month. The estimate is meant to reveal an expensive resource, such as an extra NAT
-gateway, before it is created. It is not a bill: traffic, requests and storage are excluded and
-listed as such.
+gateway, before it is created. It is not a bill: the amounts of logs and storage are allowances, and
+other traffic and requests are excluded and listed as such.
 """
 
 import math
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from infra.account_facts import PLAN_METADATA_KEY
 from infra.deploy.plan import CostItem
 
 __all__ = ["MONTHLY_PRICES_USD", "cost_breakdown", "idle_cost_usd"]
@@ -39,7 +40,32 @@ MONTHLY_PRICES_USD = {
 GATEWAY = "AWS::EC2::NatGateway"
 SERVICE = "AWS::ECS::Service"
 STREAM = "AWS::Kinesis::Stream"
+POLLING, LOGS, STORAGE, WRITES, METRICS, HEARTBEATS = (
+    "polling",
+    "logs",
+    "storage",
+    "writes",
+    "metrics",
+    "heartbeats",
+)
+USAGE_PRICES_USD = {
+    LOGS: 0.50 + 0.03,
+    STORAGE: 0.30 + 0.05,
+    WRITES: 0.06,
+    METRICS: 0.30,
+    HEARTBEATS: 0.75,
+}
+"""The price of one unit. The heartbeats are 175,000 writes of 2 KB, and 44,000 calls to CloudWatch."""
+INSIGHTS_METRICS_PER_CLUSTER, INSIGHTS_METRICS_PER_SERVICE = 13, 25
+"""The metrics of Container Insights. The second figure includes those of the task definition."""
 DISPLAY_NAMES = {
+    POLLING: "account, polled",
+    LOGS: "GB of logs (allowance)",
+    STORAGE: "GB on EFS, with backups (allowance)",
+    WRITES: "GB written to EFS (allowance)",
+    METRICS: "CloudWatch metrics",
+    HEARTBEATS: "heartbeat, published",
+    "task address": "public IP addresses of tasks",
     SERVICE: "Fargate tasks",
     STREAM: "Kinesis shards",
     GATEWAY: "NAT gateways",
@@ -58,6 +84,7 @@ DISPLAY_NAMES = {
 """The display name of each resource type in the cost breakdown."""
 REMOVED_ON_PAUSE = frozenset({SERVICE, GATEWAY})
 """Resource types that ``deploy pause`` removes. None of them holds data or a name."""
+_USED_BY_TASKS = frozenset({POLLING, LOGS, WRITES, METRICS, HEARTBEATS, "task address"})
 _FREE = (
     "AWS::IAM::",
     "AWS::CloudFormation::",
@@ -111,7 +138,7 @@ def cost_breakdown(templates: Iterable[dict[str, Any]]) -> tuple[CostItem, ...]:
             DISPLAY_NAMES[kind],
             round(counts[kind]),
             round(usd, 2),
-            0.0 if kind in REMOVED_ON_PAUSE else round(usd, 2),
+            0.0 if kind in REMOVED_ON_PAUSE | _USED_BY_TASKS else round(usd, 2),
         )
         for kind, usd in sums.items()
         if usd
@@ -132,6 +159,7 @@ def _has_price(kind: str, resource: dict[str, Any]) -> bool:
 def _priced_resources(template: dict[str, Any]) -> Iterator[tuple[str, float, float]]:
     """Yield the type, count and monthly dollar cost of each resource that has an idle cost."""
     resources: dict[str, dict[str, Any]] = template.get("Resources", {})
+    yield from _usage(template)
     for resource in resources.values():
         kind = str(resource.get("Type", ""))
         properties = resource.get("Properties") or {}
@@ -148,6 +176,30 @@ def _priced_resources(template: dict[str, Any]) -> Iterator[tuple[str, float, fl
         elif properties.get("VpcEndpointType") == "Interface":
             places = len(properties.get("SubnetIds") or ["one"])
             yield kind, places, places * MONTHLY_PRICES_USD[kind]
+
+
+def plan_metadata(template: dict[str, Any]) -> dict[str, Any]:
+    """Return what the Compute stack records for the plan, or nothing for any other template."""
+    return dict((template.get("Metadata") or {}).get(PLAN_METADATA_KEY, {}))
+
+
+def _usage(template: dict[str, Any]) -> Iterator[tuple[str, float, float]]:
+    """Yield what the running swarm uses, in the form of ``_priced_resources``."""
+    if not (metadata := plan_metadata(template)):
+        return
+    services = [it["Properties"] for it in template["Resources"].values() if it["Type"] == SERVICE]
+    networks = (it["NetworkConfiguration"]["AwsvpcConfiguration"] for it in services)
+    public = sum(it["AssignPublicIp"] == "ENABLED" for it in networks)
+    yield "task address", public, public * MONTHLY_PRICES_USD["AWS::EC2::EIP"]
+    yield POLLING, 1, _number(metadata.get("polling_usd"), 0)
+    amounts = {LOGS: len(services), STORAGE: 4 + len(services), METRICS: 2, HEARTBEATS: 1}
+    if len(services) > 1:  # A single task has neither elastic throughput nor Container Insights.
+        amounts[WRITES] = 10 * len(services)
+        amounts[METRICS] += INSIGHTS_METRICS_PER_CLUSTER + INSIGHTS_METRICS_PER_SERVICE * len(
+            services
+        )
+    for kind, count in amounts.items():
+        yield kind, count, count * USAGE_PRICES_USD[kind]
 
 
 def _task_usd(service: dict[str, Any], resources: dict[str, dict[str, Any]]) -> float:

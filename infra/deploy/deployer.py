@@ -18,11 +18,12 @@ from engine.core.codec import Malformed
 from engine.core.process.scheduler import next_tick
 from engine.stream.deploy_commands import DeployCommand, DeployVerb
 from engine.stream.state import DeployRow
+from infra.connected.selection import SELECTION_FILE, select_environment
 from infra.deploy.journal import DeployRunStore, default_root
 from infra.deploy.local_lock import holder_of
 from infra.deploy.source import REPOSITORY
 from infra.deploy.status_row import environment_row, unavailable_row
-from infra.environments import NAMES, load_environment
+from infra.environments import NAMES
 from infra.target import describe_target
 
 __all__ = ["LocalDeployer"]
@@ -60,7 +61,9 @@ class LocalDeployer:
     Implements ``engine.stream.deploy_commands.Deployer``.
     """
 
-    def __init__(self, root: Path | None = None) -> None:
+    def __init__(self, root: Path | None = None, settings_file: Path | None = None) -> None:
+        """``settings_file`` is deployed to an environment that has no settings yet."""
+        self._settings_file = settings_file.resolve() if settings_file else None
         self._root = root or default_root()
         self._rows: dict[str, DeployRow] = {}
         self._stamps: dict[str, tuple[object, ...]] = {}
@@ -99,7 +102,10 @@ class LocalDeployer:
             self._stamps[name] = stamp
             try:
                 rows[name] = environment_row(
-                    shelf, describe_target(load_environment(name)), busy=bool(stamp[-1]), said=said
+                    shelf,
+                    describe_target(select_environment(shelf, default=self._settings_file)),
+                    busy=bool(stamp[-1]),
+                    said=said,
                 )
             except Malformed as error:
                 # Remove the repository path, so that the file name fits into a table column.
@@ -111,22 +117,25 @@ class LocalDeployer:
         """Start the requested deploy command. Return the reason for a refusal, or ``""``."""
         if order.environment not in NAMES:
             return f"unknown environment; choose one of {', '.join(NAMES)}"
+        shelf = DeployRunStore(self._root, order.environment)
         try:
-            load_environment(order.environment)
+            settings = select_environment(shelf, default=self._settings_file).user_settings
         except Malformed as error:
             return str(error)
-        shelf = DeployRunStore(self._root, order.environment).make()
+        shelf.make()
         if order.verb is not DeployVerb.HEALTH and holder_of(shelf.lock) is not None:
             return f"a deployment of {order.environment} is already running"
         before = self._ordered.get(order.environment)
         if before is not None and before.works:
             return f"{before.verb.value} {order.environment} is still running"
-        return await asyncio.to_thread(self._start, shelf, order)
+        return await asyncio.to_thread(self._start, shelf, order, settings)
 
-    def _start(self, shelf: DeployRunStore, order: DeployCommand) -> str:
+    def _start(self, shelf: DeployRunStore, order: DeployCommand, settings: Path | None) -> str:
         verb = "apply" if order.verb is DeployVerb.APPROVE else order.verb.value
         argv = [sys.executable, str(REPOSITORY / "main.py"), "deploy", verb, order.environment]
         argv += ["--state", str(self._root)]
+        if settings is not None and not (shelf.path / SELECTION_FILE).exists():
+            argv += ["--config", str(settings)]
         if order.verb is DeployVerb.APPROVE:
             argv += ["--approve", order.plan]
         if order.typed_name:

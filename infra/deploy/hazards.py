@@ -8,7 +8,10 @@ fields. A conditional replacement is only a warning, because CloudFormation itse
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from infra.deploy.cost import cost_breakdown, idle_cost_usd
+import msgspec
+
+from infra.account_facts import PlanNote
+from infra.deploy.cost import cost_breakdown, idle_cost_usd, plan_metadata
 from infra.deploy.permissions import broadened_permissions
 from infra.deploy.plan import (
     Hazard,
@@ -92,6 +95,10 @@ def hazards_of(
             )
             found.append(Hazard(level, "stuck", name, "", f"{status}: will {way.description}"))
     found += _cost_hazards(cost)
+    for _, new in templates.values():
+        for note in msgspec.convert(plan_metadata(new).get("notes", ()), list[PlanNote]):
+            level = HazardLevel.WARNING if note.is_warning else HazardLevel.NOTE
+            found.append(Hazard(level, note.kind, "", "", note.text))
     return tuple(
         sorted(found, key=lambda hazard: (LEVEL_ORDER[hazard.level], hazard.stack, hazard.resource))
     )

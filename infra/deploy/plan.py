@@ -39,7 +39,7 @@ class Hazard(msgspec.Struct, frozen=True):
 
     level: HazardLevel
     kind: str
-    """One of: replacement, deletion, permission, cost, protection, stuck, setting."""
+    """One of: replacement, deletion, permission, cost, protection, stuck, setting, database, paging."""
     stack: str
     resource: str
     why: str

@@ -1,5 +1,6 @@
 """Pre-flight checks that run before a deployment, each with a verdict and evidence."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -11,12 +12,12 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from engine.config.loader import read_settings
 from engine.core.codec import Malformed
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, INSTALLED
 from engine.llm.settings import LlmConfig
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.deploy.run import DeployCheckResult, DeployCheckVerdict
 from infra.deploy.source import REPOSITORY, SourceRevision
-from infra.environments import SWARM_SETTINGS_DIR, Environment
+from infra.environments import Environment
 from infra.llm_access import geography_problem
 from infra.names import ResourceNames
 from infra.stacks.account_wide import account_settings_problem
@@ -43,6 +44,7 @@ class PreflightContext(NamedTuple):
     folder: Path
     stacks: int
     """Maximum number of stacks that will be deployed."""
+    may_bootstrap: bool = False
 
 
 def run_preflight_checks(
@@ -74,6 +76,21 @@ def _check_tools(_: PreflightContext) -> PreflightResult:
     return DeployCheckVerdict.OK, f"CDK {version} on Node {said.strip()}"
 
 
+def _check_image_builder(ground: PreflightContext) -> PreflightResult:
+    if ground.environment.emulated:
+        return DeployCheckVerdict.NOT_CHECKED, "the emulator needs no image"
+    builder = os.environ.get("CDK_DOCKER", "docker")
+    try:
+        subprocess.run([builder, "info"], capture_output=True, timeout=60, check=True)
+    except (OSError, subprocess.SubprocessError):
+        # The CDK builds nothing if the registry already has the image.
+        return (
+            DeployCheckVerdict.DEGRADED,
+            f"`{builder} info` fails, so no new image can be built. Start Docker, or set CDK_DOCKER=podman",
+        )
+    return DeployCheckVerdict.OK, f"{builder} can build the image"
+
+
 def _check_disk(ground: PreflightContext) -> PreflightResult:
     free = shutil.disk_usage(ground.folder).free
     if free < MIN_FREE_BYTES:
@@ -86,6 +103,8 @@ def _check_disk(ground: PreflightContext) -> PreflightResult:
 
 def _check_working_tree(ground: PreflightContext) -> PreflightResult:
     source = ground.source
+    if INSTALLED:
+        return DeployCheckVerdict.OK, f"installed package, build {source.build}"
     if not source.versioned:
         evidence = f"not a git checkout; build {source.build} is a digest of the files"
         bad = ground.environment.clean_tree_only
@@ -111,6 +130,8 @@ def _check_types(ground: PreflightContext) -> PreflightResult:
 
 def _run_linter(ground: PreflightContext, tool: str, argv: list[str]) -> PreflightResult:
     """Run ruff or mypy on the infrastructure code. mypy is skipped for the emulator to save time."""
+    if INSTALLED:
+        return DeployCheckVerdict.NOT_CHECKED, "checked only in a checkout"
     if ground.environment.emulated and tool == "mypy":
         return (
             DeployCheckVerdict.NOT_CHECKED,
@@ -142,7 +163,7 @@ def _run_linter(ground: PreflightContext, tool: str, argv: list[str]) -> Preflig
 
 def swarm_settings_problem(environment: Environment) -> str:
     """Return what is wrong with the environment's swarm settings, or ``""`` if they are usable."""
-    path = SWARM_SETTINGS_DIR / environment.name / "swarm.toml"
+    path = environment.settings_file
     try:
         settings, _, _ = read_settings(path)
     except Malformed as error:
@@ -157,7 +178,7 @@ def swarm_settings_problem(environment: Environment) -> str:
 
 def llm_settings_problem(environment: Environment, models: LlmConfig | None) -> str:
     """Return why a requested Bedrock feature cannot be used, or ``""`` if all of them can."""
-    where = f"{SWARM_SETTINGS_DIR / environment.name / 'swarm.toml'}"
+    where = environment.user_settings or environment.settings_file
     if models is None or not models.bedrock:
         if environment.owner.guardrail:
             return (
@@ -177,7 +198,10 @@ def _check_swarm_settings(ground: PreflightContext) -> PreflightResult:
             DeployCheckVerdict.FAILED,
             f"{objection} (see docs/reference/aws.md for these settings)",
         )
-    return DeployCheckVerdict.OK, f"assets/watched/{ground.environment.name}/swarm.toml is valid"
+    file = (
+        ground.environment.user_settings or f"assets/watched/{ground.environment.name}/swarm.toml"
+    )
+    return DeployCheckVerdict.OK, f"{file} is valid"
 
 
 def _check_account(ground: PreflightContext) -> PreflightResult:
@@ -229,12 +253,17 @@ def _check_bootstrap(ground: PreflightContext) -> PreflightResult:
         return DeployCheckVerdict.OK, f"version {version}"
     place = ground.environment
     has = f"version {version}, {MIN_BOOTSTRAP_VERSION} is needed" if version else "not bootstrapped"
-    if place.emulated:
+    if place.emulated or (ground.may_bootstrap and not version):
         return DeployCheckVerdict.OK, f"{has}; the CDK bootstrap runs before the plan"
     # The CDK's bootstrap roles have full access, so creating them is the account owner's decision.
     return (
         DeployCheckVerdict.FAILED,
-        f"{has}: .venv/bin/cdk bootstrap aws://{place.account}/{place.region} (docs/how-to/deploy.md)",
+        f"{has}: run cdk bootstrap aws://{place.account}/{place.region}"
+        + (
+            ""
+            if version
+            else f", or {COMMAND} deploy apply {place.name} --bootstrap. Both give CloudFormation an administrator's role"
+        ),
     )
 
 
@@ -269,6 +298,7 @@ CHECKS: dict[str, Callable[[PreflightContext], PreflightResult]] = {
     "account": _check_account,
     "operators": _check_operators,
     "tools": _check_tools,
+    "docker": _check_image_builder,
     "lint": _check_lint,
     "types": _check_types,
     "bootstrap": _check_bootstrap,

@@ -16,7 +16,6 @@ from engine.incidents.runbooks.directory import MAX_BYTES, list_runbook_files
 from engine.incidents.runbooks.encoding import decode_text
 from engine.llm.prompt import sanitize_text
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
-from infra.environments import SWARM_SETTINGS_DIR
 from infra.names import RUNBOOKS_PREFIX, ResourceNames
 
 __all__ = ["KnowledgeBaseTarget", "publish_runbooks", "sync_runbooks"]
@@ -43,7 +42,7 @@ def publish_runbooks(
     place = names.environment
     if not place.owner.knowledge_base:
         return
-    settings_file = SWARM_SETTINGS_DIR / place.name / "swarm.toml"
+    settings_file = place.settings_file
     try:
         settings, _, _ = read_settings(settings_file)
         if settings.runbooks is None:

@@ -5,6 +5,8 @@ import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
+from engine.core.installation import INSTALLED
+
 __all__ = ["REPOSITORY", "SourceRevision", "source_of"]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -33,7 +35,8 @@ class SourceRevision(NamedTuple):
 
 def source_of(repository: Path) -> SourceRevision:
     """Return the revision of the code in ``repository``."""
-    commit = _git(repository, "rev-parse", "HEAD").strip().decode()
+    # An installed package may be inside an unrelated repository.
+    commit = "" if INSTALLED else _git(repository, "rev-parse", "HEAD").strip().decode()
     if not commit:
         return SourceRevision(f"files-{_digest_of_files(repository)[:12]}", (), versioned=False)
     names = _git(repository, "status", "--porcelain", "-z", "--untracked-files=normal")

@@ -75,6 +75,8 @@ class DeploymentSpec:
     """For each stack, the resources that the user chose to skip so that a rollback can continue."""
     assembly: Path | None = None
     """A prebuilt assembly. If None, the assembly is synthesised."""
+    may_bootstrap: bool = False
+    """Whether the user allows the CDK bootstrap in a real account."""
 
 
 class DeployStepExecutor:
@@ -132,7 +134,12 @@ class DeployStepExecutor:
     def preflight(self, _run: DeployRunState, _folder: DeployRunDirectory) -> AnyDeployEvent:
         """Run the pre-flight checks."""
         ground = PreflightContext(
-            self._place, self._cloud, self._source, self._shelf.path, MAX_STACKS
+            self._place,
+            self._cloud,
+            self._source,
+            self._shelf.path,
+            MAX_STACKS,
+            self._script.may_bootstrap,
         )
         return PreflightCompleted(
             run_preflight_checks(ground, lambda finding: self._tell(finding_line(finding)))
@@ -162,12 +169,11 @@ class DeployStepExecutor:
             cdk.synth(application, out, meanwhile=lambda: self._bootstrap(folder))
 
     def _bootstrap(self, folder: DeployRunDirectory) -> None:
-        """Run the CDK bootstrap once for the emulator.
-
-        A real account's owner must run it manually.
-        """
-        if self._place.emulated and not bootstrap_version(self._cloud):
-            self._tell("bootstrap: creating the CDK's resources in the emulator")
+        """Run the CDK bootstrap if the account has none. A real account's owner must allow it."""
+        if (self._place.emulated or self._script.may_bootstrap) and not bootstrap_version(
+            self._cloud
+        ):
+            self._tell("bootstrap: creating the CDK's bucket, registry and roles")
             log = folder.log.with_name("bootstrap.log")
             self._make_cdk(log).bootstrap(self._place.account, self._place.region)
 

@@ -7,7 +7,8 @@ RUN groupadd --gid 10000 swarm && useradd --uid 10000 --gid swarm --no-create-ho
 WORKDIR /app
 COPY requirements ./requirements
 RUN pip install --no-cache-dir --require-hashes -r requirements/base.txt -r requirements/aws.txt
-COPY . ./
+# The files may be private on the machine that builds the image. A task mounts them read-only.
+COPY --chown=10000:10000 . ./
 ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1
 USER 10000:10000
 ENTRYPOINT ["python", "main.py"]

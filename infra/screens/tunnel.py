@@ -75,6 +75,7 @@ class TunnelNetwork(NamedTuple):
 
     subnet: str
     group: str
+    is_public: bool = False
 
 
 def run_task_request(names: ResourceNames, way: TunnelNetwork, port: int) -> dict[str, Any]:
@@ -88,7 +89,7 @@ def run_task_request(names: ResourceNames, way: TunnelNetwork, port: int) -> dic
             "awsvpcConfiguration": {
                 "subnets": [way.subnet],
                 "securityGroups": [way.group],
-                "assignPublicIp": "DISABLED",
+                "assignPublicIp": "ENABLED" if way.is_public else "DISABLED",
             }
         },
     }
@@ -129,7 +130,7 @@ def find_tunnel_network(cloud: AwsAccountClient, names: ResourceNames) -> Tunnel
             f"the deployed build has no tunnel for UI clients. Run {COMMAND} deploy apply "
             f"{names.environment.name}"
         )
-    return TunnelNetwork(found["TunnelSubnet"], found["TunnelGroup"])
+    return TunnelNetwork(found["TunnelSubnet"], found["TunnelGroup"], "TunnelIsPublic" in found)
 
 
 def require_plugin() -> None:

@@ -40,12 +40,22 @@ def account_settings_problem(environment: Environment, client: Callable[[str], A
         )
         if objection:
             return objection
+    if environment.is_single_task:
+        return ""
     return singleton_problem(
         f"[{environment.name}] api_log_role",
         "API Gateway's logging role",
         wanted=owner.api_log_role is not False,
         there=bool(client("apigateway").get_account().get("cloudwatchRoleArn")),
         ours=_stack_has_resource(formation, names.stack("Api"), "AWS::ApiGateway::Account"),
+    )
+
+
+def should_create_log_role(environment: Environment, client: Callable[[str], AwsClient]) -> bool:
+    """Check whether API Gateway's logging role is missing, or belongs to this environment."""
+    stack = ResourceNames(environment).stack("Api")
+    return not client("apigateway").get_account().get("cloudwatchRoleArn") or _stack_has_resource(
+        client("cloudformation"), stack, "AWS::ApiGateway::Account"
     )
 
 

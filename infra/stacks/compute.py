@@ -4,7 +4,7 @@ Each agent is its own ECS service, pinned to the zone that ``infra.placement`` a
 replaced only after the old one has stopped (0 % to 100 %), because two processes with the same key
 would vote twice. The bus is three NATS servers that find each other by DNS name.
 
-All services are created in parallel, without waiting for each other to stabilise. Each process
+All services wait for the file system's mount targets, and are then created in parallel. Each process
 waits for what it needs from the others (public keys, then the genesis) and logs that it is waiting.
 """
 
@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 import aws_cdk as cdk
+import msgspec
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_ecr_assets as assets
 from aws_cdk import aws_ecs as ecs
@@ -20,13 +21,17 @@ from aws_cdk import aws_logs as logs
 from aws_cdk import aws_servicediscovery as discovery
 
 from engine.llm.settings import GUARDRAIL, HARNESS, KNOWLEDGE_BASE
-from infra.names import LLM_METADATA_KEY, STREAM_PORT
+from engine.notify.settings import TEST_VARIABLE
+from infra.account_facts import PLAN_METADATA_KEY
+from infra.environments import SETTINGS_NAME, Environment
+from infra.names import LLM_METADATA_KEY, SETTINGS_OUTPUT, STREAM_PORT
 from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.guardrail import build_guardrail, build_guardrail_version
 from infra.stacks.networking import BUS_CLIENT_PORT, BUS_ROUTE_PORT, FREEZE_PORT, NetworkingStack
 from infra.stacks.replica_files import PRIVATE_DIR, SHARED_DIR, ReplicaFiles, build_files
 from infra.stacks.security import SecurityStack
 from infra.stacks.streams import log_retention
+from infra.staging import IMAGE_USER_SETTINGS
 
 __all__ = ["BUS_SERVERS", "ComputeStack", "build_compute", "image_of"]
 
@@ -69,14 +74,31 @@ class _ComputeContext:
 
 
 def build_compute(
-    part: StackContext, security: SecurityStack, networking: NetworkingStack, *after: cdk.Stack
+    part: StackContext,
+    security: SecurityStack,
+    networking: NetworkingStack,
+    *after: cdk.Stack,
+    files: ReplicaFiles | None = None,
 ) -> ComputeStack:
     """Create the ECS cluster and its services.
 
     They are deployed after the given stacks, whose resources they use.
     """
     stack = part.stack("Compute", "the swarm", security.stack, networking.stack, *after)
-    _add_swarm_services(_build_context(part, stack, security, networking))
+    context, environment = (
+        _build_context(part, stack, security, networking, files),
+        part.environment,
+    )
+    if environment.is_single_task:
+        engine = _add_component(context, "engine", "engine", _engine_arguments(context), "")
+        _register_dns_name(context, engine, "engine")
+    else:
+        _add_swarm_services(context)
+    notes = [msgspec.to_builtins(it) for it in environment.facts.notes]
+    stack.add_metadata(
+        PLAN_METADATA_KEY, {"polling_usd": environment.facts.polling_usd, "notes": notes}
+    )
+    cdk.CfnOutput(stack, SETTINGS_OUTPUT, value=environment.settings_file.parent.name)
     cdk.CfnOutput(stack, "Cluster", value=part.names.cluster)
     if (scribe := part.environment.scribe) is not None and scribe.bedrock:
         # The plan computes its cost estimate from the templates alone, so record the models here.
@@ -87,15 +109,13 @@ def build_compute(
 
 
 def _build_context(
-    part: StackContext, stack: cdk.Stack, security: SecurityStack, networking: NetworkingStack
+    part: StackContext,
+    stack: cdk.Stack,
+    security: SecurityStack,
+    networking: NetworkingStack,
+    files: ReplicaFiles | None,
 ) -> _ComputeContext:
-    cluster = ecs.Cluster(
-        stack,
-        "Swarm",
-        cluster_name=part.names.cluster,
-        vpc=networking.vpc,
-        container_insights_v2=ecs.ContainerInsights.ENABLED,
-    )
+    cluster = add_cluster(part, stack, "Swarm", part.names.cluster, networking)
     log = logs.LogGroup(
         stack,
         "SwarmLog",
@@ -112,10 +132,26 @@ def _build_context(
         description="How the servers of the bus find each other, and everybody bus and actuator",
     )
     parts = ["engine", "actuator", *part.environment.placement.zone_of, BUS]
-    files = build_files(part, stack, security, networking, parts)
+    files = files or build_files(part, stack, security, networking, parts)
     return _ComputeContext(
         part, stack, security, networking, cluster, log, domain, files, image_of(part, stack)
     )
+
+
+def add_cluster(
+    part: StackContext, stack: cdk.Stack, identity: str, name: str, networking: NetworkingStack
+) -> ecs.Cluster:
+    """Add an ECS cluster."""
+    is_small = part.environment.is_single_task
+    insights = ecs.ContainerInsights.DISABLED if is_small else ecs.ContainerInsights.ENABLED
+    cluster = ecs.Cluster(
+        stack, identity, cluster_name=name, vpc=networking.vpc, container_insights_v2=insights
+    )
+    if is_small:
+        suppress_rule(
+            cluster, "AwsSolutions-ECS4", "The free metrics of the service describe its only task"
+        )
+    return cluster
 
 
 def image_of(part: StackContext, stack: cdk.Stack) -> ecs.ContainerImage:
@@ -141,7 +177,11 @@ def _add_swarm_services(ground: _ComputeContext) -> None:
     engine = _add_component(ground, "engine", "engine", _engine_arguments(ground), zones[0])
     _register_dns_name(ground, engine, "engine")
     actuator = _add_component(
-        ground, "actuator", "actuator", ["--door", f"{ALL_INTERFACES}:{FREEZE_PORT}"], zones[1]
+        ground,
+        "actuator",
+        "actuator",
+        ["--door", f"{ALL_INTERFACES}:{FREEZE_PORT}"],
+        zones[1 % len(zones)],
     )
     _register_dns_name(ground, actuator, "actuator")
     for agent, zone in environment.placement.zone_of.items():
@@ -152,8 +192,12 @@ def _engine_arguments(ground: _ComputeContext) -> list[str]:
     """Return the engine's arguments: its settings file, actuator address, UI port and operators."""
     environment = ground.part.environment
     return [
-        *("--config", f"{IMAGE_SETTINGS_DIR}/{environment.name}/swarm.toml"),
-        *("--actuator", f"{_host(ground, 'actuator')}:{FREEZE_PORT}"),
+        *("--config", _settings_path(environment)),
+        *(
+            ("--single-task",)
+            if environment.is_single_task
+            else ("--actuator", f"{_host(ground, 'actuator')}:{FREEZE_PORT}")
+        ),
         *("--let-in", f"{ALL_INTERFACES}:{STREAM_PORT}"),
         *(
             word
@@ -161,6 +205,16 @@ def _engine_arguments(ground: _ComputeContext) -> list[str]:
             for word in ("--operator", f"{name}={key}")
         ),
     ]
+
+
+def _settings_path(environment: Environment) -> str:
+    if environment.staged_settings is None:
+        return f"{IMAGE_SETTINGS_DIR}/{environment.name}/{SETTINGS_NAME}"
+    if (
+        environment.emulated
+    ):  # The emulator builds no image, and its tasks see this machine's files.
+        return str(environment.settings_file)
+    return f"/app/{IMAGE_USER_SETTINGS}/{SETTINGS_NAME}"
 
 
 def _bus_arguments(ground: _ComputeContext, name: str) -> list[str]:
@@ -202,11 +256,16 @@ def _add_component(
         BUS: (256, 512),
     }.get(role, (sizes.agent_cpu, sizes.agent_memory_mib))
     task = _task_definition(ground, name, role, cpu, memory_mib)
+    directories = (
+        [f"{PRIVATE_DIR}/data"]
+        if ground.part.environment.is_single_task
+        else [SHARED_DIR, "--private-dir", PRIVATE_DIR]
+    )
     container = task.add_container(
         name,
         image=ground.image,
         container_name=name,
-        command=[role, "--run-dir", SHARED_DIR, "--private-dir", PRIVATE_DIR, *words],
+        command=[role, "--run-dir", *directories, *words],
         environment={**_task_environment(ground), **_llm_environment(ground, name)},
         readonly_root_filesystem=True,
         linux_parameters=_tmpfs_parameters(ground, name),
@@ -215,7 +274,10 @@ def _add_component(
     )
     ground.files.mount(task, container, BUS if role == BUS else name)
     group = ground.networking.bus if role == BUS else ground.networking.swarm
-    return _singleton_service(ground, name, task, zone, group)
+    service = _singleton_service(ground, name, task, zone, group)
+    # Tasks that cannot mount the file system yet would trip the circuit breaker.
+    service.node.add_dependency(ground.files.system.mount_targets_available)
+    return service
 
 
 def _task_definition(
@@ -255,7 +317,7 @@ def _tmpfs_parameters(ground: _ComputeContext, name: str) -> ecs.LinuxParameters
 
     A task volume would not work: Fargate makes root its owner, and the image runs as another user.
     """
-    parameters = ecs.LinuxParameters(ground.stack, f"Scratch-{name}")
+    parameters = ecs.LinuxParameters(ground.stack, f"Scratch-{name}", init_process_enabled=True)
     parameters.add_tmpfs(ecs.Tmpfs(container_path="/tmp", size=SCRATCH_MIB))  # noqa: S108
     return parameters
 
@@ -264,7 +326,8 @@ def _task_environment(ground: _ComputeContext) -> Mapping[str, str]:
     """Return the environment variables for a task. They never contain secrets."""
     servers = [f"nats://{_host(ground, server)}:{BUS_CLIENT_PORT}" for server in BUS_SERVERS]
     return {
-        "IC_BUS": ",".join(servers),
+        **({} if ground.part.environment.is_single_task else {"IC_BUS": ",".join(servers)}),
+        TEST_VARIABLE: ground.part.environment.facts.notify_digest or "first",
         "AWS_DEFAULT_REGION": ground.part.environment.region,
         # The engine's heartbeat destination and build (engine/core/aws/metrics_publisher.py).
         "IC_ENVIRONMENT": ground.part.environment.name,
@@ -318,9 +381,9 @@ def _singleton_service(
         availability_zone_rebalancing=ecs.AvailabilityZoneRebalancing.DISABLED,
         circuit_breaker=ecs.DeploymentCircuitBreaker(enable=True, rollback=True),
         enable_execute_command=False,
-        assign_public_ip=False,
+        assign_public_ip=ground.networking.is_public,
         propagate_tags=ecs.PropagatedTagSource.SERVICE,
         security_groups=[group],
-        vpc_subnets=ground.networking.private_subnet(zone),
+        vpc_subnets=ground.networking.subnets(*filter(None, [zone])),
         platform_version=ecs.FargatePlatformVersion.VERSION1_4,
     )

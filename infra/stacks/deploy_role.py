@@ -274,6 +274,7 @@ def _health_statements(part: StackContext, key: kms.IKey) -> list[iam.PolicyStat
                 [names.arn("ecs", f"task/{names.tunnel}/*")],
             ),
             (("kms:Decrypt", "kms:GenerateDataKey"), [key.key_arn]),
+            (("sns:ListSubscriptionsByTopic",), [names.arn("sns", names.people_topic)]),
             (
                 (
                     "aoss:BatchGetCollection",

@@ -5,12 +5,13 @@ only roll back on an alarm that exists before the update starts, and the same ho
 period.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import aws_cdk as cdk
 from aws_cdk import aws_budgets as budgets
 from aws_cdk import aws_cloudwatch as cloudwatch
 from aws_cdk import aws_cloudwatch_actions as actions
+from aws_cdk import aws_sns as sns
 
 from engine.core.aws.metrics_publisher import HEARTBEAT, NAMESPACE, QUORUM_MISSING
 from infra.names import ResourceNames
@@ -57,25 +58,9 @@ def build_monitoring(part: StackContext, streams: StreamsStack) -> MonitoringSta
     """Create the CloudWatch alarms that detect a bad deployment, and one composite alarm over them all."""
     stack = part.stack("Monitoring", "alarms, dashboard and budget", streams.stack)
     people = actions.SnsAction(streams.people)
-    alarms = []
-    for watch in alarm_rules(part.names):
-        alarm = cloudwatch.Alarm(
-            stack,
-            watch.name,
-            alarm_name=part.names.of(watch.name),
-            alarm_description=watch.why,
-            metric=watch.metric,
-            threshold=watch.threshold,
-            comparison_operator=watch.comparison,
-            evaluation_periods=watch.minutes,
-            datapoints_to_alarm=watch.minutes,
-            treat_missing_data=_missing_data_treatment(watch),
-        )
-        alarm.add_alarm_action(people)
-        alarm.add_ok_action(people)
-        if watch.silence_is_told:
-            alarm.add_insufficient_data_action(people)
-        alarms.append(alarm)
+    alarms = [
+        _add_alarm(stack, part.names.of(it.name), it, people) for it in alarm_rules(part.names)
+    ]
     bad = cloudwatch.CfnCompositeAlarm(
         stack,
         "Bad",
@@ -91,6 +76,46 @@ def build_monitoring(part: StackContext, streams: StreamsStack) -> MonitoringSta
     _add_budget(part, stack)
     cdk.CfnOutput(stack, "BadAlarm", value=part.names.of("bad"))
     return MonitoringStack(stack, bad)
+
+
+def build_task_monitoring(part: StackContext, topic: sns.ITopic, compute: cdk.Stack) -> None:
+    """Create the alarms of a single task. They follow the task, so that its first start fires none."""
+    stack = part.stack("Monitoring", "alarms and budget", compute)
+    people, rules = actions.SnsAction(topic), {it.name: it for it in alarm_rules(part.names)}
+    _add_alarm(stack, part.names.of("no-quorum"), rules["no-quorum"], people)
+    down = replace(
+        rules["engine-silent"],
+        why="Incident Commander is down, so nothing is monitored, paged or fixed. "
+        f"Run: aws logs tail {part.names.log_group('swarm')}",
+        minutes=5,
+        silence_is_told=False,
+        silence_is_bad=True,
+    )
+    # Without the usual prefix, this alarm cannot roll back the deployment that repairs its cause.
+    _add_alarm(stack, f"incident-commander-{part.environment.name}-down", down, people)
+    _add_budget(part, stack)
+
+
+def _add_alarm(
+    stack: cdk.Stack, name: str, watch: AlarmRule, people: actions.SnsAction
+) -> cloudwatch.Alarm:
+    alarm = cloudwatch.Alarm(
+        stack,
+        watch.name,
+        alarm_name=name,
+        alarm_description=watch.why,
+        metric=watch.metric,
+        threshold=watch.threshold,
+        comparison_operator=watch.comparison,
+        evaluation_periods=watch.minutes,
+        datapoints_to_alarm=watch.minutes,
+        treat_missing_data=_missing_data_treatment(watch),
+    )
+    alarm.add_alarm_action(people)
+    alarm.add_ok_action(people)
+    if watch.silence_is_told:
+        alarm.add_insufficient_data_action(people)
+    return alarm
 
 
 def _missing_data_treatment(watch: AlarmRule) -> cloudwatch.TreatMissingData:

@@ -9,7 +9,6 @@ collects public keys there and writes the genesis.
 from dataclasses import dataclass
 
 import aws_cdk as cdk
-from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_ecs as ecs
 from aws_cdk import aws_efs as efs
 from aws_cdk import aws_iam as iam
@@ -46,7 +45,7 @@ class ReplicaFiles:
     ) -> None:
         """Mount the shared directory and the given component's private directory in an ECS task."""
         for name, point, path in (
-            ("shared", self.shared[part], SHARED_DIR),
+            *([("shared", self.shared[part], SHARED_DIR)] if self.shared else []),
             ("own", self.private[part], PRIVATE_DIR),
         ):
             task.add_volume(
@@ -85,9 +84,12 @@ def build_files(
         encrypted=True,
         kms_key=security.key,
         enable_automatic_backups=True,
-        throughput_mode=efs.ThroughputMode.ELASTIC,
+        # Elastic throughput bills each small write. One task stays below the free baseline of 1 MiB/s.
+        throughput_mode=efs.ThroughputMode.BURSTING
+        if part.environment.is_single_task
+        else efs.ThroughputMode.ELASTIC,
         security_group=networking.files,
-        vpc_subnets=ec2.SubnetSelection(subnet_type=ec2.SubnetType.PRIVATE_WITH_EGRESS),
+        vpc_subnets=networking.subnets(),
         removal_policy=part.removal,
         file_system_policy=_file_system_policy(part),
     )
@@ -114,6 +116,7 @@ def build_files(
             user,
         )
         for name, user in users.items()
+        if len(users) > 1
     }
     return ReplicaFiles(system, shared, private)
 
@@ -139,7 +142,11 @@ def _file_system_policy(part: StackContext) -> iam.PolicyDocument:
     """Return a policy that lets tasks mount only through an access point and over TLS."""
     roles = [
         iam.ArnPrincipal(f"arn:aws:iam::{part.environment.account}:role/{part.names.service(name)}")
-        for name in ("engine", "actuator", "agent", "bus")
+        for name in (
+            ("engine",)
+            if part.environment.is_single_task
+            else ("engine", "actuator", "agent", "bus")
+        )
     ]
     return iam.PolicyDocument(
         statements=[

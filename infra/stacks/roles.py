@@ -12,6 +12,7 @@ import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
+from engine.integrations.aws.rights import read_policy
 from infra.names import ResourceNames
 from infra.stacks.calls import CALLS, INDIRECT_CALLS
 from infra.stacks.context import StackContext, suppress_rule
@@ -76,8 +77,20 @@ def _role_from_calls(names: ResourceNames, part: str) -> IamRoleSpec:
     may: list[iam.PolicyStatement] = []
     accepted: dict[str, str] = {}
     places = resource_scopes_for(names, part)
+    grants = names.environment.facts.grants
+    parts = {"engine", "agent", "actuator"} if names.environment.is_single_task else {part}
+    statements = [it for name in sorted(parts) for it in grants.statements.get(name, ())]
+    if grants.reads_account and parts != {"engine"}:
+        statements += read_policy()["Statement"]
+    for statement in statements:
+        may.append(iam.PolicyStatement.from_json(statement))
+        accepted |= {
+            f"Resource::{it}": "Read-only access to resources that discovery has yet to find"
+            for it in statement["Resource"]
+            if "*" in it
+        }
     for calls in (*CALLS, *INDIRECT_CALLS):
-        if part in calls.by and (place := places.get(calls.on)) is not None:
+        if not parts.isdisjoint(calls.by) and (place := places.get(calls.on)) is not None:
             may.append(_allow(*calls.actions, on=place.resources, when=place.when))
             accepted |= {f"Resource::{it}": place.why for it in place.resources if "*" in it}
     return IamRoleSpec(part, "ecs-tasks", tuple(may), accepted)
@@ -105,7 +118,7 @@ ROLES = (_execution_role, _engine_role, _actuator_role, _agent_role, _bus_role)
 
 def build_roles(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:
     """Create all roles, each with permission to use the environment's KMS key."""
-    for described in ROLES:
+    for described in ROLES[:2] if part.environment.is_single_task else ROLES:
         role_of = described(part.names)
         role = iam.Role(
             stack,

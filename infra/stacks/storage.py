@@ -51,22 +51,7 @@ def build_storage(part: StackContext, security: SecurityStack) -> StorageStack:
         deletion_protection=part.environment.protected,
         removal_policy=part.removal,
     )
-    state = dynamodb.Table(
-        stack,
-        "State",
-        table_name=part.names.state_table,
-        partition_key=_key(STATE_HASH_KEY, dynamodb.AttributeType.STRING),
-        billing_mode=dynamodb.BillingMode.PAY_PER_REQUEST,
-        encryption=dynamodb.TableEncryption.CUSTOMER_MANAGED,
-        encryption_key=security.key,
-        point_in_time_recovery_specification=dynamodb.PointInTimeRecoverySpecification(
-            point_in_time_recovery_enabled=True
-        ),
-        time_to_live_attribute=STATE_EXPIRY,
-        deletion_protection=part.environment.protected,
-        # No item in this table is valid for more than a day.
-        removal_policy=cdk.RemovalPolicy.DESTROY,
-    )
+    state = add_state_table(part, stack, security)
     archive = _add_archive_bucket(part, stack, security)
     cdk.CfnOutput(stack, "LedgerTable", value=ledger.table_name)
     cdk.CfnOutput(stack, "StateTable", value=state.table_name)
@@ -123,4 +108,26 @@ def _add_archive_bucket(part: StackContext, stack: cdk.Stack, security: Security
             )
         ],
         removal_policy=part.removal,
+    )
+
+
+def add_state_table(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack
+) -> dynamodb.Table:
+    """Add the table for the heartbeat and other short-lived items."""
+    return dynamodb.Table(
+        stack,
+        "State",
+        table_name=part.names.state_table,
+        partition_key=_key(STATE_HASH_KEY, dynamodb.AttributeType.STRING),
+        billing_mode=dynamodb.BillingMode.PAY_PER_REQUEST,
+        encryption=dynamodb.TableEncryption.CUSTOMER_MANAGED,
+        encryption_key=security.key,
+        point_in_time_recovery_specification=dynamodb.PointInTimeRecoverySpecification(
+            point_in_time_recovery_enabled=True
+        ),
+        time_to_live_attribute=STATE_EXPIRY,
+        deletion_protection=part.environment.protected,
+        # No item in this table is valid for more than a day.
+        removal_policy=cdk.RemovalPolicy.DESTROY,
     )

@@ -70,11 +70,7 @@ def build_streams(part: StackContext, security: SecurityStack) -> StreamsStack:
     }
     for queue in queues.values():
         alarms.add_subscription(subscriptions.SqsSubscription(queue))
-    people = _topic(stack, security, "People", names.people_topic)
-    if part.environment.owner.alarm_address:
-        people.add_subscription(
-            subscriptions.EmailSubscription(part.environment.owner.alarm_address)
-        )
+    people = add_people_topic(part, stack, security)
     bus = _add_event_bus(part, stack, security)
     for name, value in (
         ("EventStream", stream.stream_name),
@@ -190,3 +186,13 @@ def log_retention(days: int) -> logs.RetentionDays:
         30: logs.RetentionDays.ONE_MONTH,
         365: logs.RetentionDays.ONE_YEAR,
     }[days]
+
+
+def add_people_topic(part: StackContext, stack: cdk.Stack, security: SecurityStack) -> sns.Topic:
+    """Add the topic for pages and for the alarms about the deployment."""
+    people = _topic(stack, security, "People", part.names.people_topic)
+    if part.environment.owner.alarm_address:
+        people.add_subscription(
+            subscriptions.EmailSubscription(part.environment.owner.alarm_address)
+        )
+    return people

@@ -16,7 +16,7 @@ from aws_cdk import aws_kms as kms
 
 from engine.core.aws.metrics_publisher import HEARTBEAT_KEY
 from infra.names import PORT_FORWARDING_DOCUMENT, STREAM_PORT, ResourceNames
-from infra.stacks.compute import image_of
+from infra.stacks.compute import add_cluster, image_of
 from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.networking import NetworkingStack
 from infra.stacks.security import SecurityStack
@@ -54,22 +54,18 @@ def build_tunnel(
     stack = part.stack(
         "Tunnel", "the tunnel from UI clients to the engine", networking.stack, *after
     )
-    ecs.Cluster(
-        stack,
-        "Tunnels",
-        cluster_name=part.names.tunnel,
-        vpc=networking.vpc,
-        container_insights_v2=ecs.ContainerInsights.ENABLED,
-    )
+    add_cluster(part, stack, "Tunnels", part.names.tunnel, networking)
     _add_task_definition(part, stack)
     _add_user_policy(part, stack, security.key)
     zone = part.environment.zones[0]
     subnet = networking.vpc.select_subnets(
-        subnet_type=ec2.SubnetType.PRIVATE_WITH_EGRESS, availability_zones=[zone]
+        subnet_type=networking.subnets().subnet_type, availability_zones=[zone]
     ).subnet_ids[0]
     # Not in the Networking stack, because a deployment skips a stack whose only change is a new
     # output.
     cdk.CfnOutput(stack, "TunnelSubnet", value=subnet)
+    if networking.is_public:
+        cdk.CfnOutput(stack, "TunnelIsPublic", value="true")
     cdk.CfnOutput(
         stack, "TunnelGroup", value=_security_group(part, stack, networking).security_group_id
     )
@@ -98,7 +94,7 @@ def _security_group(
         "ToStream",
         group_id=group.security_group_id,
         destination_security_group_id=swarm,
-        description="the engine's stream",
+        description="the stream of the engine",
         **ends,
     )
     ec2.CfnSecurityGroupIngress(

@@ -30,6 +30,8 @@ MAX_EXITED_CONTAINERS = 64
 """Number of exited containers that are retained so that their exit codes can be queried."""
 FOLLOW_EVERY_S = 0.1
 EXEC_TIMEOUT_S = 300.0
+PRODUCT_ENDPOINT_FILE = "product-endpoint"
+"""A file in the emulator's directory with the URL through which the product's tasks call AWS."""
 DOCKERS_HOST = "host.docker.internal"
 IMAGE_APP_DIR = "/app"
 """Application directory inside our image. The emulator maps it to this repository."""
@@ -250,7 +252,11 @@ class Launcher:
             "HOME": str(self._folder),
             "LANG": "C.UTF-8",
             "PYTHONUNBUFFERED": "1",
-            "PYTHONPATH": str(REPOSITORY),
+            # An installed package finds its optional packages through this variable.
+            "PYTHONPATH": os.pathsep.join(
+                filter(None, (str(REPOSITORY), os.environ.get("PYTHONPATH")))
+            ),
+            "AWS_EC2_METADATA_DISABLED": "true",
             **{
                 # The Docker host is the local machine.
                 variable: here(str(value).replace(DOCKERS_HOST, "127.0.0.1"))
@@ -259,6 +265,9 @@ class Launcher:
             # Override the token that the emulator generates, which it never checks.
             "AWS_CONTAINER_AUTHORIZATION_TOKEN": self._token,
         }
+        proxy = self._folder.parent / PRODUCT_ENDPOINT_FILE
+        if image_entrypoint(image) == _our_program() and proxy.exists():
+            environment["AWS_ENDPOINT_URL"] = proxy.read_text(encoding="ascii")
         folder = self._folder / identity[:12]
         folder.mkdir(mode=0o700, parents=True)
         argv = (*image_entrypoint(image), *map(here, words))

@@ -34,6 +34,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default="shop",
         help="play in this sample account (default: shop)",
     )
+    parser.add_argument("--sandbox", action="store_true", help="keep the account shop running, to try `connect --aws` and `deploy` in it")
     parser.add_argument("--list", action="store_true", help="list the scenarios and exit")
     parser.add_argument(
         "--database-account",
@@ -55,6 +56,10 @@ def run(args: argparse.Namespace) -> int:
     if args.database_account and args.account != "shop":
         raise CommandError("--database-account needs --account shop", exit_code=2)
     ensure_emulator(install=True)
+    if getattr(args, "sandbox", False):
+        from lab.cli.aws_sandbox import run_sandbox
+
+        return run_sandbox()
     from lab.aws_account.player import ACCOUNTS
 
     account, scenarios = ACCOUNTS[args.account]

@@ -90,6 +90,8 @@ class Supervisor:
         self._start_isolated = start_isolated
         self._children: dict[str, Child] = {}
         self._stopping = False
+        self.shares_stderr = False
+        """Whether the children write to this process's standard error instead of their log files."""
 
     @property
     def states(self) -> list[ProcessState]:
@@ -159,7 +161,11 @@ class Supervisor:
             self._on_change(self.states)
 
     async def _start(self, child: Child) -> None:
-        with child.log_file.open("ab") as output:
+        with (
+            os.fdopen(os.dup(2), "wb")
+            if self.shares_stderr
+            else child.log_file.open("ab") as output
+        ):
             ours = child.argv[0] == sys.executable and child.environment is None
             if self._start_isolated is not None and child.isolated_name:
                 child.process = await self._start_isolated(child.isolated_name, output.fileno())

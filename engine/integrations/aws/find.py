@@ -1,6 +1,6 @@
 """Discovers the resources of a region. Only ``--aws`` leads here, so no other discovery contacts AWS."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.core.codec import Malformed
 from engine.integrations.aws.budget import INSPECTION
 from engine.integrations.aws.client import RegionAccess
+from engine.integrations.aws.model import Key
 from engine.integrations.aws.reader import CallFailedError
 from engine.integrations.aws.resources.inventory import read_inventory
 from engine.integrations.aws.scope import AwsConfig
@@ -29,8 +30,10 @@ def questions(
     return []
 
 
-def discover(scope: AwsConfig, progress: Callable[[str], object] = str) -> Discovery:
-    """Read and walk the resources in ``scope`` once.
+def discover(
+    scope: AwsConfig, progress: Callable[[str], object] = str, also: Collection[Key] = ()
+) -> Discovery:
+    """Read and walk the resources in ``scope`` and those in ``also`` once.
 
     Raises:
         Malformed: There are no valid credentials, nothing can be listed, or a stack is unknown.
@@ -62,4 +65,6 @@ def discover(scope: AwsConfig, progress: Callable[[str], object] = str) -> Disco
     progress(
         f"Reading {len(wanted):,} of {len(inventory.listed):,} resources, within a tenth of AWS's quotas."
     )
-    return Discovery(caller["Account"], Surveyor().survey(api, inventory, wanted))
+    return Discovery(
+        caller["Account"], Surveyor().survey(api, inventory, [*dict.fromkeys((*wanted, *also))])
+    )

@@ -44,6 +44,8 @@ DATABASES = frozenset({Kind.DATABASE, Kind.CLUSTER})
 STORES = DATABASES | {Kind.CACHE, Kind.TABLE, Kind.QUEUE}
 COMPUTE = frozenset({Kind.ECS, Kind.FUNCTION, Kind.GROUP})
 STACK_TAG = "aws:cloudformation:stack-name"
+OWN_STACK_TAG = "incident-commander:stack"
+"""Marks the resources of a deployment of this product, which must not fix itself."""
 IGNORE_TAG = "incident-commander:ignore"
 
 

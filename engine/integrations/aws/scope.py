@@ -8,7 +8,7 @@ import msgspec
 from engine.consensus.cluster.fleet_manifest import WatchedNamespace
 from engine.core.codec import digest_of, encode
 from engine.integrations.aws.binding import PROFILE, REGION, AwsResource, unescaped
-from engine.integrations.aws.model import IGNORE_TAG, STACK_TAG, Key, Kind, Listed
+from engine.integrations.aws.model import IGNORE_TAG, OWN_STACK_TAG, STACK_TAG, Key, Kind, Listed
 from engine.integrations.aws.operations import Region
 
 Texts = Annotated[
@@ -86,6 +86,7 @@ class AwsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
         return (
             resource.key.name.isascii()
             and tags.get(IGNORE_TAG) != "true"
+            and tags.get(OWN_STACK_TAG) in (None, "Watched")  # The latter is the emulator's sample.
             and all(key in tags and (not sign or tags[key] == value) for key, sign, value in wanted)
             and (
                 not self.stacks

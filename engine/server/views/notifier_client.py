@@ -92,6 +92,11 @@ class NotifierClient:
             )
         return self._word.notices
 
+    @property
+    def reply(self) -> NotifierReply:
+        """The notifier's last reply, with the current notices."""
+        return replace(self._word, notices=self.notices)
+
     async def tell(self, situation: EngineStatusReport) -> None:
         """Send the given status report to the notifier if the report has changed or a heartbeat is due."""
         situation = self._own_host.held_back(situation, self._clock.monotonic_ns() // 1_000_000)

@@ -34,7 +34,7 @@ def check_agents(sight: DeployCheckContext) -> DeployCheckObservation:
     if resting := _pause_message(sight, desired_counts(services())):
         return DeployCheckObservation(resting, DeployCheckVerdict.PAUSED)
     told: list[str] = []
-    if sight.environment.emulated:
+    if sight.environment.starts_emulator:
         # Emulated tasks are local processes, so query the swarm directly. Check the ECS services
         # afterwards, because the emulator's CloudFormation does not wait for them to stabilise.
         told.append(check_emulated_swarm(sight.emulator, sight.build))

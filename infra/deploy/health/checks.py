@@ -1,4 +1,4 @@
-"""Runs the eight health checks of an environment and stores the report."""
+"""Runs the health checks of an environment and stores the report."""
 
 import time
 from collections.abc import Callable
@@ -14,13 +14,14 @@ from infra.deploy.health.agents import check_agents
 from infra.deploy.health.data import check_opensearch, dynamodb_canary, kinesis_round_trip
 from infra.deploy.health.endpoints import http_health, lambda_invocation, websocket_round_trip
 from infra.deploy.health.harness import HARNESS_TIMEOUT_S
+from infra.deploy.health.job import job_checks
 from infra.deploy.health.latency import latency_check
 from infra.deploy.health.suite import DeployCheckContext, DeployHealthCheck, run_checks
 from infra.deploy.journal import DeployRunStore, write_durably
 from infra.deploy.report import HealthReport
 from infra.deploy.run import DeployCheckResult
 from infra.environments import Environment
-from infra.names import HARNESS_RESOURCE_TYPE
+from infra.names import HARNESS_RESOURCE_TYPE, SETTINGS_OUTPUT
 
 __all__ = ["DeploymentUnderCheck", "run_health_checks"]
 
@@ -42,7 +43,7 @@ def run_health_checks(
     *,
     hurried: bool = False,
 ) -> HealthReport:
-    """Run all eight checks and store the results as the latest report.
+    """Run all checks and store the results as the latest report.
 
     Args:
         environment: The environment to check.
@@ -66,7 +67,7 @@ def run_health_checks(
     measured: dict[str, float] = {}
     sight = DeployCheckContext(environment, cloud, outputs, build, frozenset(kinds), shelf.emulator)
     agents_s = 150 + (HARNESS_TIMEOUT_S if HARNESS_RESOURCE_TYPE in kinds else 0)
-    checks = (
+    checks: tuple[DeployHealthCheck, ...] = (
         DeployHealthCheck("dynamodb", dynamodb_canary),
         DeployHealthCheck("kinesis", kinesis_round_trip, timeout_s=15),
         DeployHealthCheck("opensearch", check_opensearch),
@@ -75,7 +76,13 @@ def run_health_checks(
         DeployHealthCheck("http", http_health, timeout_s=20),
         DeployHealthCheck("websocket", websocket_round_trip, timeout_s=20),
         # A newly started swarm bootstraps while the other checks run.
-        DeployHealthCheck("agents", check_agents, timeout_s=agents_s, tries=2, begins_first=True),
+        DeployHealthCheck(
+            "agents",
+            check_agents,
+            timeout_s=agents_s,
+            tries=2,
+            begins_first=environment.starts_emulator,
+        ),
         DeployHealthCheck(
             "performance",
             latency_check(_read_baseline(shelf), measured.update),
@@ -83,6 +90,13 @@ def run_health_checks(
             tries=2,
         ),
     )
+    if environment.is_single_task:
+        checks = tuple(it for it in checks if it.name in ("dynamodb", "agents"))
+    if SETTINGS_OUTPUT in outputs:
+        # These checks wait until the engine has started, which the others then need not do.
+        checks = (
+            (*checks, *job_checks()) if environment.starts_emulator else (*job_checks(), *checks)
+        )
     findings = run_checks(sight, checks, told, hurried=hurried)
     report = HealthReport(
         time.time_ns() // 1_000_000, environment.name, build, findings, dict(measured)

@@ -1,0 +1,30 @@
+"""Stops an engine whose data directory another machine has taken over.
+
+A lock on NFS is a lease. After a long network failure, the server can give it to a replacement while
+the first engine still runs, and nothing informs that engine.
+"""
+
+import asyncio
+import secrets
+from collections.abc import Coroutine
+from pathlib import Path
+
+from engine.core.codec import Malformed
+from engine.core.io.files import replace_file
+
+CHECK_INTERVAL_S = 2.0
+
+
+async def run_as_sole_owner(directory: Path, work: Coroutine[None, None, None]) -> None:
+    """Claim the locked ``directory``, and run ``work`` until another process claims it.
+
+    Raises:
+        Malformed: The directory has another owner. ``work`` was cancelled.
+    """
+    file, token = directory / "owner", secrets.token_hex(16)
+    replace_file(file, token, durable=True)
+    async with asyncio.TaskGroup() as tasks:
+        working = tasks.create_task(work)
+        while not (await asyncio.wait([working], timeout=CHECK_INTERVAL_S))[0]:
+            if await asyncio.to_thread(file.read_text) != token:
+                raise Malformed(f"another engine has taken over {directory}, so this one stops")

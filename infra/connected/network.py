@@ -1,0 +1,72 @@
+"""Reads the VPC or the zones in which an environment runs."""
+
+import msgspec
+
+from engine.config.deploy_settings import DeployConfig
+from engine.core.codec import Malformed
+from engine.integrations.aws.operations import Json
+from infra.account_facts import NETWORK_METADATA_KEY, Network
+from infra.connected.subnets import ZONES_WITHOUT_FARGATE, choose_subnets
+from infra.deploy.cloud import AwsAccountClient
+from infra.environments import Environment
+from infra.names import ResourceNames
+from infra.target import AwsClient
+
+_NOT_CREATED = ("", "REVIEW_IN_PROGRESS", "ROLLBACK_COMPLETE")
+
+
+def read_network(
+    environment: Environment, config: DeployConfig, cloud: AwsAccountClient
+) -> Network:
+    """Return the deployed network, or choose one for the first deployment.
+
+    Raises:
+        Malformed: The VPC cannot be used, or the settings would move a deployment.
+    """
+    stack = ResourceNames(environment).stack("Networking")
+    if cloud.fact(stack).status not in _NOT_CREATED:
+        metadata = cloud.template(stack).get("Metadata", {})
+        deployed = msgspec.convert(metadata.get(NETWORK_METADATA_KEY, {}), Network)
+        subnets = sorted(it.id for it in deployed.subnets)
+        if config.vpc != deployed.vpc or sorted(config.subnets) not in ([], subnets):
+            where = f"{deployed.vpc} ({', '.join(subnets)})" if deployed.vpc else "its own VPC"
+            raise Malformed(
+                f"{environment.name} runs in {where}, and its file system cannot move. Restore vpc "
+                "and subnets in [deploy], or destroy the environment first, which deletes its ledger"
+            )
+        return deployed
+    if config.vpc:
+        return _existing_vpc(environment, config, cloud.client("ec2"))
+    if not environment.is_single_task:
+        return Network()
+    zones = sorted(
+        it["ZoneName"]
+        for it in cloud.client("ec2").describe_availability_zones()["AvailabilityZones"]
+        if it["ZoneName"][:-1] == environment.region
+        and it.get("ZoneId") not in ZONES_WITHOUT_FARGATE
+    )
+    return Network(zones=tuple(zones[: len(environment.zones)]))
+
+
+def _existing_vpc(environment: Environment, config: DeployConfig, ec2: AwsClient) -> Network:
+    def listed(operation: str, key: str) -> list[Json]:
+        pages = ec2.get_paginator(operation).paginate(
+            Filters=[{"Name": "vpc-id", "Values": [config.vpc]}]
+        )
+        return [it for page in pages for it in page[key]]
+
+    if not (subnets := listed("describe_subnets", "Subnets")):
+        raise Malformed(
+            f"{environment.region} has no VPC {config.vpc} with a subnet. Correct vpc in [deploy]"
+        )
+    for name in ("Support", "Hostnames"):
+        found = ec2.describe_vpc_attribute(VpcId=config.vpc, Attribute=f"enableDns{name}")
+        if not found[f"EnableDns{name}"]["Value"]:
+            raise Malformed(
+                f"{config.vpc} has enableDns{name} turned off, so a task could not mount its file system. "
+                f"Run: aws ec2 modify-vpc-attribute --vpc-id {config.vpc} --enable-dns-{name.lower()}"
+            )
+    usual = len(environment.zones)
+    zones = range(usual if environment.must_survive_zone_loss else 1, usual + 1)
+    tables = listed("describe_route_tables", "RouteTables")
+    return choose_subnets(config.vpc, subnets, tables, config.subnets, zones)

@@ -1,0 +1,137 @@
+"""Checks that the deployed engine does its job, from the report in its heartbeat."""
+
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime
+
+import msgspec
+
+from engine.core.aws.deployment_report import REPORT, DeploymentReport
+from engine.core.aws.metrics_publisher import HEARTBEAT_KEY
+from engine.core.installation import COMMAND
+from infra.deploy.health.agents import MAX_HEARTBEAT_AGE_S
+from infra.deploy.health.suite import (
+    DeployCheckContext,
+    DeployCheckFailed,
+    DeployCheckObservation,
+    DeployHealthCheck,
+)
+from infra.deploy.health.tasks import describe_services, desired_counts
+from infra.deploy.pause_plan import PauseState, pause_state_of
+from infra.deploy.run import DeployCheckVerdict
+
+START_S = 300.0
+"""How long all checks together wait. The first poll of 200 resources takes minutes."""
+Judge = Callable[[DeployCheckContext, DeploymentReport], DeployCheckObservation]
+
+
+def job_checks() -> tuple[DeployHealthCheck, ...]:
+    """Return the checks, which share one deadline."""
+    deadline_s = time.monotonic() + START_S
+
+    def check(name: str, judge: Judge) -> DeployHealthCheck:
+        return DeployHealthCheck(
+            name,
+            lambda it: _await_verdict(it, judge, deadline_s),
+            START_S + 60,
+            tries=2,
+            begins_first=True,
+        )
+
+    return (
+        check("monitoring", judge_monitoring),
+        check("paging", judge_paging),
+        check("settings", judge_settings),
+    )
+
+
+def _await_verdict(
+    context: DeployCheckContext, judge: Judge, deadline_s: float
+) -> DeployCheckObservation:
+    counts = desired_counts(describe_services(context.cloud, context.names.cluster))
+    if pause_state_of(counts) is not PauseState.NONE:
+        return DeployCheckObservation("the environment is paused", DeployCheckVerdict.PAUSED)
+    while True:
+        try:
+            return judge(context, _read_report(context))
+        except DeployCheckFailed:
+            if time.monotonic() > deadline_s:
+                raise
+        time.sleep(max(1.0, context.cloud.poll_s))
+
+
+def _read_report(context: DeployCheckContext) -> DeploymentReport:
+    item = (
+        context.cloud.client("dynamodb")
+        .get_item(
+            TableName=context.names.state_table,
+            Key={"key": {"S": HEARTBEAT_KEY}},
+            ConsistentRead=True,
+        )
+        .get("Item", {})
+    )
+    if (
+        REPORT not in item
+        or item["build"]["S"] != context.build
+        or time.time() - int(item["at_ms"]["N"]) / 1_000 > MAX_HEARTBEAT_AGE_S
+    ):
+        raise DeployCheckFailed(
+            f"the engine of build {context.build} sends no heartbeat. Run: aws logs tail {context.names.log_group('swarm')}"
+        )
+    return msgspec.json.decode(item[REPORT]["S"], type=DeploymentReport)
+
+
+def _observed(evidence: str, *problems: str) -> DeployCheckObservation:
+    verdict = DeployCheckVerdict.DEGRADED if problems else DeployCheckVerdict.OK
+    return DeployCheckObservation("; ".join((evidence, *problems)), verdict)
+
+
+def judge_monitoring(
+    _context: DeployCheckContext, report: DeploymentReport
+) -> DeployCheckObservation:
+    """Require a quorum and a reading of the account."""
+    if not report.has_quorum:
+        raise DeployCheckFailed("the agents have no quorum")
+    if not report.services:
+        return DeployCheckObservation(
+            "the settings name no resource", DeployCheckVerdict.NOT_CHECKED
+        )
+    evidence = f"the engine has read {report.read} of {report.services} resources"
+    problems = (*([f"not read: {', '.join(report.unread)}"] if report.unread else ()), *report.gaps)
+    # A rollback would make it impossible to sign a fleet whose resources have all changed.
+    if not report.read and not report.pending_fleet:
+        raise DeployCheckFailed("; ".join((evidence, *report.gaps)))
+    return _observed(evidence, *problems)
+
+
+def judge_paging(context: DeployCheckContext, report: DeploymentReport) -> DeployCheckObservation:
+    """Require that every channel has accepted a test, and that somebody receives the topic."""
+    if not report.channels:
+        return _observed("no channel is configured", "add one to [notify]")
+    for name in report.channels:
+        if name not in report.delivered_ms:
+            why = report.undelivered.get(name, "the notifier has reported no result")
+            raise DeployCheckFailed(f"the test notification to {name} was not delivered: {why}")
+    at = datetime.fromtimestamp(min(report.delivered_ms.values()) / 1_000, UTC)
+    evidence = f"{', '.join(report.channels)} accepted a test notification on {at:%Y-%m-%d %H:%M}Z"
+    return _observed(evidence, *report.notifier_problems, *_subscription_problems(context))
+
+
+def _subscription_problems(context: DeployCheckContext) -> list[str]:
+    listing = context.cloud.client("sns").get_paginator("list_subscriptions_by_topic")
+    pages = listing.paginate(TopicArn=context.output("PeopleTopicArn"))
+    found = [it["SubscriptionArn"] for page in pages for it in page["Subscriptions"]]
+    if any(it.startswith("arn:") for it in found):
+        return []
+    step = "confirm the subscription in the e-mail from AWS" if found else "set email in [deploy]"
+    return [f"nobody receives the topic {context.names.people_topic} yet, so {step}"]
+
+
+def judge_settings(context: DeployCheckContext, report: DeploymentReport) -> DeployCheckObservation:
+    """Report the changes that wait for an operator's signature."""
+    if pending := [*filter(None, (report.pending_policy, report.pending_fleet))]:
+        return _observed(
+            f"not in effect until you run {COMMAND} deploy activate {context.environment.name}",
+            *pending,
+        )
+    return _observed("the deployed services and policy are in effect")
