@@ -38,9 +38,11 @@ class ChannelCheckResult(NamedTuple):
     is_good: bool
 
 
-def sample_notifications(habit: DeliveryMode, fleet: str, now_ms: int) -> Iterator[Notification]:
+def sample_notifications(
+    habit: DeliveryMode, fleet: str, now_ms: int, name: str = ""
+) -> Iterator[Notification]:
     """Yield test notifications that open, update and close an incident in the given delivery mode."""
-    name = f"test-{secrets.token_hex(8)}"
+    name = name or f"test-{secrets.token_hex(8)}"
     message = NotificationMessage(
         name=name,
         fleet=fleet,

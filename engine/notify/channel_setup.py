@@ -18,6 +18,7 @@ from engine.notify.channels.mail import EmailChannel
 from engine.notify.channels.ntfy import NtfyChannel
 from engine.notify.channels.pagerduty import PagerDutyChannel
 from engine.notify.channels.slack import SlackChannel
+from engine.notify.channels.sns import SnsChannel
 from engine.notify.channels.teams import TeamsChannel
 from engine.notify.channels.telegram import TelegramChannel
 from engine.notify.channels.webhook import WebhookChannel
@@ -131,6 +132,8 @@ def _build_paging_channel(
         url = tell.ntfy if isinstance(tell.ntfy, str) else ""
         way = NtfyChannel(url, to, secrets, session, zone)
         to = ()  # The recipients are displayed, but the name of a topic is like a password.
+    elif step.by == "sns":
+        way = SnsChannel(tell.sns, zone)
     elif step.by == "command":
         way = CommandChannel((*tell.command, *to), clock)
     else:

@@ -17,7 +17,7 @@ from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
 from engine.notify.oncall_schedule import is_on_duty, parse_shifts
 
-PAGING_CHANNELS = ("pagerduty", "ntfy", "command", "apprise", "mail")
+PAGING_CHANNELS = ("pagerduty", "ntfy", "command", "apprise", "mail", "sns")
 """The channels that can page someone, most reliable first. This is the default paging order."""
 CHAT_CHANNELS = ("slack", "telegram", "discord")
 """The channels that show one message per incident and edit it in place."""
@@ -32,6 +32,9 @@ StringOrList = str | tuple[str, ...]
 
 LOOPBACK = ("127.0.0.1", "::1", "localhost")
 _NTFY_TOPIC = re.compile(r"[-_A-Za-z0-9]{1,64}")
+_SNS_TOPIC = re.compile(
+    r"arn:aws[-a-z]*:sns:([a-z]+(?:-[a-z]+)+-\d+):\d{12}:[-\w]{1,256}", re.ASCII
+)
 
 
 def check_url(field: str, url: str) -> None:
@@ -64,11 +67,25 @@ def split_ntfy_url(field: str, url: str) -> tuple[str, str]:
     return f"{server}/", topic
 
 
+def sns_region(topic_arn: str) -> str:
+    """Return the region of an SNS topic.
+
+    Raises:
+        ValueError: The ARN is invalid, or names a FIFO topic, which sends no email or SMS.
+    """
+    if found := _SNS_TOPIC.fullmatch(topic_arn):
+        return found[1]
+    raise ValueError(
+        f"sns: {topic_arn!r} is not the ARN of a standard (not FIFO) topic; write it like "
+        "arn:aws:sns:us-east-1:123456789012:pages"
+    )
+
+
 class PagingStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One step of the paging escalation: a channel, its recipients and a timeout."""
 
     by: str
-    """The channel: pagerduty, ntfy, mail, command, apprise, slack, webhook, telegram, discord or teams."""
+    """The channel: pagerduty, ntfy, mail, sns, command, apprise, slack, webhook, telegram, discord or teams."""
     to: StringOrList = ()
     """For mail, the recipients' addresses. For ntfy, other topics of the server. For a command, extra arguments to append."""
     wait_s: Seconds = 600
@@ -85,6 +102,8 @@ class PagingStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         topics = (self.to,) if isinstance(self.to, str) else self.to
         if self.by == "ntfy" and not all(_NTFY_TOPIC.fullmatch(it) for it in topics):
             raise ValueError("to: an ntfy topic has 1 to 64 letters, digits, - and _")
+        if self.by == "sns" and self.to:
+            raise ValueError("to: sns has no recipients; subscribe them to the topic instead")
 
 
 class SmtpConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -229,13 +248,15 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         self.is_quiet(0)
 
     def _check_steps(self) -> None:
+        if self.sns:
+            sns_region(self.sns)
         for step in self.steps:
             if step.by not in CHANNELS:
                 raise ValueError(
                     f"page: unknown channel {step.by!r}; the channels are {', '.join(CHANNELS)}"
                 )
         missing = {step.by for step in self.steps if not self.has(step.by)}
-        if needed := missing & {"command", "webhook", "teams", "ntfy", *CHAT_CHANNELS}:
+        if needed := missing & {"command", "webhook", "teams", "ntfy", "sns", *CHAT_CHANNELS}:
             raise ValueError(
                 f"page uses {min(needed)}, which is not configured: add the setting {min(needed)}"
             )

@@ -1,6 +1,7 @@
 """The notifier's process. Each cluster has one, which sends all notifications while the engine runs."""
 
 import asyncio
+import os
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import closing
@@ -40,7 +41,8 @@ from engine.notify.responses import NotificationResponse
 from engine.notify.secrets import Secrets
 from engine.notify.self_monitoring import ENGINE_SILENCE_MS
 from engine.notify.sender import DesiredNotification, Sender
-from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.notify.settings import TEST_VARIABLE, NotifierProcessConfig, NotifyConfig
+from engine.notify.startup_check import StartupCheck
 from engine.web.address import read_web_address
 from engine.web.pages import IncidentWebPages
 from engine.web.site_socket import serve_site
@@ -161,6 +163,12 @@ class Notifier:
         }
         self.couriers = self.senders
         """Its former name."""
+        self._startup_check = StartupCheck(
+            os.environ.get(TEST_VARIABLE, ""),
+            build_channels(tell, secrets, session, clock),
+            paths.teller / "channel_tests.json",
+            clock,
+        )
         self._dispatcher = self._go_on([it.member for it in crew])
         self._persons = {it.member.name: it.member.person for it in crew}
         self._to = {it.member.name: it.member.to for it in crew}
@@ -219,6 +227,7 @@ class Notifier:
                 tasks.create_task(_keep_restarting(self.pages.server.run))
             for sender in self.senders.values():
                 tasks.create_task(sender.run())
+            tasks.create_task(self._startup_check.run())
             for ear in self._ears.values():
                 tasks.create_task(_keep_restarting(ear.run))
             if self._questions is not None:
@@ -236,7 +245,7 @@ class Notifier:
         self._situation, self._heard_ms = situation, self._monotonic_ms()
         self._has_report.set()
         said = self._dispatcher.say(situation, self._signer, self._clock.unix_ms())
-        return NotifierReply(self.notices, said)
+        return NotifierReply(self.notices, said, self._startup_check.results)
 
     @property
     def notices(self) -> tuple[str, ...]:

@@ -1,0 +1,105 @@
+"""Notification channel for Amazon SNS, which forwards each page to the subscribers of a topic.
+
+The limits are those of the ``Publish`` action in botocore's model of SNS.
+"""
+
+import asyncio
+import unicodedata
+from datetime import tzinfo
+from typing import Any
+
+import msgspec
+
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.channels.mail import DETAILS_HEADING
+from engine.notify.message import as_text, lines_of, to_plain_line
+from engine.notify.pages import phone_lines
+from engine.notify.settings import sns_region
+
+MAX_SUBJECT_CHARACTERS = 99
+MAX_SMS_CHARACTERS = 1_000
+MAX_BODY_CHARACTERS = 40_000
+"""A character takes at most six bytes in JSON, and SNS accepts 256 KiB."""
+_PUNCTUATION = str.maketrans("“”\u2018\u2019\u2013—\u00d7→", "\"\"''--x>")
+_CREDENTIALS_REMEDY = "give the notifier valid AWS credentials"
+_REMEDIES = {
+    "AuthorizationError": "allow sns:Publish on the topic for the notifier's role",
+    "NotFound": "create the topic, or correct sns in [notify]",
+    "KMSAccessDenied": "allow kms:GenerateDataKey and kms:Decrypt on the topic's key",
+    "KMSDisabled": "enable the topic's KMS key",
+    "NoCredentialsError": _CREDENTIALS_REMEDY,
+    "InvalidClientTokenId": _CREDENTIALS_REMEDY,
+    "ExpiredToken": _CREDENTIALS_REMEDY,
+}
+
+
+def _shortened(text: str, limit: int) -> str:
+    return text if len(text) <= limit else f"{text[: limit - 3]}..."
+
+
+def render_sns_message(notification: Notification, zone: tzinfo | None) -> dict[str, str]:
+    """Return the arguments of ``Publish``. An SMS gets only the headline and the link."""
+    message = notification.message
+    headline, page = message.headline(), phone_lines(message, zone)
+    lines = [headline, "", *map(as_text, page)]
+    if notification.repeats:
+        lines.append("(This may be a duplicate: SNS did not confirm the first attempt.)")
+    if details := [as_text(it) for it in lines_of(message, zone) if it not in page]:
+        lines += ["", DETAILS_HEADING, *details]
+    # One typographic character halves the capacity of an SMS.
+    plain = unicodedata.normalize("NFKC", headline.translate(_PUNCTUATION))
+    texts = {
+        "default": _shortened("\n".join(lines), MAX_BODY_CHARACTERS),
+        "sms": _shortened(f"{plain} {message.url}".strip(), MAX_SMS_CHARACTERS),
+    }
+    subject = unicodedata.normalize("NFKD", plain).encode("ascii", "ignore").decode()
+    return {
+        "Subject": _shortened(subject, MAX_SUBJECT_CHARACTERS),
+        "Message": msgspec.json.encode(texts).decode(),
+        "MessageStructure": "json",
+    }
+
+
+class SnsChannel:
+    """Channel that publishes each notification to one SNS topic."""
+
+    def __init__(self, topic_arn: str, zone: tzinfo | None = None, profile: str = "") -> None:
+        """Publish with the credentials of ``profile``, or else those of the standard chain."""
+        self._topic_arn = topic_arn
+        self._zone = zone
+        self._profile = profile
+        self._client: Any = None
+
+    async def send(self, letter: Notification) -> dict[str, str]:
+        """Publish a notification.
+
+        Raises:
+            DeliveryError: The delivery failed or its outcome is unknown.
+        """
+        await asyncio.to_thread(self._publish, render_sns_message(letter, self._zone))
+        return {}
+
+    def _publish(self, arguments: dict[str, str]) -> None:
+        from botocore.exceptions import HTTPClientError
+        from botocore.parsers import ResponseParserError
+
+        from engine.core.aws.clients import AWS_ERRORS, client_config, error_code, new_session
+
+        try:
+            if self._client is None:
+                session = new_session(self._profile, sns_region(self._topic_arn))
+                # Only the sender retries, because it marks a possible duplicate.
+                self._client = session.client("sns", config=client_config(attempts=1))
+            self._client.publish(TopicArn=self._topic_arn, **arguments)
+        except (*AWS_ERRORS, ResponseParserError) as error:
+            self._client = None  # A client never looks for other credentials.
+            code, response = error_code(error), getattr(error, "response", None) or {}
+            detail = to_plain_line(response.get("Error", {}).get("Message") or "", 160)
+            status = response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
+            raise DeliveryError(
+                f"cannot publish to SNS: {code}" + (f" ({detail})" if detail else ""),
+                _REMEDIES.get(code, ""),
+                may_have_arrived=status >= 500
+                or isinstance(error, HTTPClientError | ResponseParserError),
+                only_this=code == "InvalidParameter",
+            ) from None
