@@ -16,6 +16,7 @@ from engine.cli.node_report import node_findings
 from engine.cli.program import PACKAGE
 from engine.cli.redundancy_report import redundancy_findings
 from engine.cli.unit_paths import SYSTEM
+from engine.config.loader import settings_of
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
@@ -283,6 +284,9 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
             "the notifier is not running: no notifications are sent",
             log,
         )
-    if orders.tell is not None and (unusable := unusable_secret(orders.tell, state.pid)):
+    referenced = settings.secret_references("notify") if (settings := settings_of(paths)) else {}
+    if orders.tell is not None and (
+        unusable := unusable_secret(orders.tell, state.pid, referenced)
+    ):
         return unusable
     return DoctorFinding("notifications", DoctorStatus.OK, f"sent through {', '.join(orders.ways)}")

@@ -1,6 +1,6 @@
 """The ``[notify]`` checks of ``doctor``: would notifications be delivered? Nothing is sent."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.process_view import ProcessView
@@ -8,6 +8,7 @@ from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.host.command_safety import objection_to
+from engine.notify.aws_secrets import ReferencedSecrets
 from engine.notify.oncall_schedule import schedule_gaps
 from engine.notify.secrets import SECRETS, Secrets, needed_secrets, variable_of
 from engine.notify.settings import HANDOVER, NotifierProcessConfig, NotifyConfig
@@ -28,7 +29,7 @@ def examine_notify(
 
     A channel in the escalation settings (``[handover]``) also counts as a way to page someone.
     """
-    secrets, called = Secrets(tell.secrets), {step.by for step in tell.steps}
+    secrets, called = ReferencedSecrets(tell.secrets), {step.by for step in tell.steps}
     for way in NotifierProcessConfig(tell).ways:
         yield from _check_channel(way, tell, secrets)
     if tell.heartbeat:
@@ -79,10 +80,13 @@ def examine_notify(
         yield DoctorFinding("notify", DoctorStatus.MISSING, detail, fix)
 
 
-def unusable_secret(tell: NotifyConfig, notifier_pid: int) -> DoctorFinding | None:
+def unusable_secret(
+    tell: NotifyConfig, notifier_pid: int, referenced: Collection[str] = ()
+) -> DoctorFinding | None:
     """Return the first secret that the running notifier needs and cannot read.
 
     The notifier may have its own user, home directory and mounts. Only that user and root can check.
+    The variables in ``referenced`` come from AWS, and the notifier itself reports their errors.
     """
     try:
         notifier = ProcessView(notifier_pid)
@@ -91,7 +95,8 @@ def unusable_secret(tell: NotifyConfig, notifier_pid: int) -> DoctorFinding | No
     folder = notifier.config_directory(tell.secrets)
     for way in NotifierProcessConfig(tell).ways:
         for name in needed_secrets(way, tell):
-            if notifier.environment.get(variable_of(name), "").strip():
+            variable = variable_of(name)
+            if variable in referenced or notifier.environment.get(variable, "").strip():
                 continue
             if problem := notifier.secret_file_problem(folder / name):
                 return DoctorFinding(

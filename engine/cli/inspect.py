@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
 from engine.cli.aws_options import add_aws_arguments, aws_scope
+from engine.config.loader import EngineSettings
+from engine.core.aws.secret_store import AWS_SECRETS
 
 if TYPE_CHECKING:
     from engine.server.inspection import Inspection
@@ -181,7 +183,9 @@ def _inspection(args: argparse.Namespace) -> tuple["Inspection", str]:
             )
         return replayed(replay, target or "")
     try:
-        config = read_settings(args.config)[0].checks if args.config else ChecksConfig()
+        settings = read_settings(args.config)[0] if args.config else EngineSettings()
+        AWS_SECRETS.add(settings.secret_references("checks"))
+        config = settings.checks
         config = replace(config, ignore=ChecksConfig(ignore=(*config.ignore, *args.ignore)).ignore)
     except ValueError as error:
         raise Malformed(str(error)) from None

@@ -212,6 +212,7 @@ def _serve(args: argparse.Namespace) -> int:
 
 def _servers(args: argparse.Namespace) -> "Mapping[str, ExternalMcpServerConfig]":
     from engine.config.loader import read_settings, settings_of
+    from engine.core.aws.secret_store import AWS_SECRETS
     from engine.core.paths import DataPaths
     from engine.incidents.runbooks.instance_search import data_dir_of_ledger
 
@@ -228,6 +229,7 @@ def _servers(args: argparse.Namespace) -> "Mapping[str, ExternalMcpServerConfig]
         raise CommandError(
             "the settings list no MCP servers. See [mcp] in docs/how-to/assistants.md"
         )
+    AWS_SECRETS.add(settings.secret_references("mcp"))
     return settings.mcp
 
 

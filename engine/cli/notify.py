@@ -18,6 +18,7 @@ from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.epoch_config import amendments_of, claim
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.consensus.ledger.epoch_file import read_epoch_configs
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -26,6 +27,7 @@ from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import AgentId, CommandId, RoleGranted
 from engine.incidents.postmortem.escaping import plain
+from engine.notify.aws_secrets import ReferencedSecrets
 from engine.notify.channel_check import check_channel, check_channel_extras
 from engine.notify.channel_setup import build_channels
 from engine.notify.channels.handover import ABOUT, WEBHOOK
@@ -35,7 +37,7 @@ from engine.notify.journal import DeliveryJournal
 from engine.notify.message import format_time_of_day
 from engine.notify.message import to_plain_line as message_plain
 from engine.notify.responses import NOTIFIER_AUTHOR
-from engine.notify.secrets import Secrets
+from engine.notify.secrets import SECRET_VARIABLES
 from engine.notify.settings import (
     CHANNELS,
     HANDOVER,
@@ -214,6 +216,8 @@ def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
         files = [file for paths in runs[:1] for file in (paths.settings, paths.tell)]
         policy = runs[0].policy if runs and runs[0].policy.exists() else None
     tell = next(filter(None, map(read_notify_config, files)), None)
+    if files:
+        AWS_SECRETS.add_from_file(files[0], SECRET_VARIABLES)
     orders = NotifierProcessConfig(
         tell, _handover_in(policy) if policy is not None else EscalationConfig()
     )
@@ -250,8 +254,10 @@ async def _test(orders: NotifierProcessConfig, only: str) -> int:
     # A [handover] alert is never resolved, so it is tested only on explicit request.
     handover = orders.handover if only == HANDOVER else EscalationConfig()
     system, good, tried = SystemClock(), True, False
+    await AWS_SECRETS.prefetch(*SECRET_VARIABLES)
+    secrets = ReferencedSecrets(tell.secrets)
     async with aiohttp.ClientSession() as session:
-        for crew in build_channels(tell, Secrets(tell.secrets), session, system, handover=handover):
+        for crew in build_channels(tell, secrets, session, system, handover=handover):
             if only and crew.member.name.split()[0] != only:
                 continue
             tried = True

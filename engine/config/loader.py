@@ -2,13 +2,13 @@
 
 It defines the fleet or refers to a manifest, and configures monitoring, remediation and
 notifications. It also sets the swarm's autonomy or refers to a policy file. It contains no secrets:
-tokens are in 0600 files that it refers to.
+tokens are in 0600 files or AWS secrets that it refers to.
 """
 
 from contextlib import suppress
 from math import isfinite
 from pathlib import Path
-from typing import Annotated, TypeVar
+from typing import Annotated, Literal, TypeVar
 from urllib.parse import urlsplit
 
 import msgspec
@@ -32,6 +32,7 @@ from engine.consensus.cluster.policy import (
     read_rules,
     write_rules,
 )
+from engine.core.aws.secret_references import SecretReference, parse_references
 from engine.core.codec import Malformed, digest_of, encode
 from engine.core.durations import parse_duration_s
 from engine.core.io.files import replace_file
@@ -43,6 +44,7 @@ from engine.integrations.aws.scope import AwsConfig
 from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.settings import LlmConfig
+from engine.notify.secrets import used_secrets, variable_of
 from engine.notify.settings import NotifyConfig
 from engine.platforms.custom_parameters import ParameterizedBinding
 from engine.platforms.workload_watch import WorkloadScope, workload_key
@@ -73,6 +75,7 @@ R = TypeVar(
     cloudwatch_settings.CloudWatchMetric,
     cloudwatch_settings.LogGroup,
 )
+SecretUse = Literal["notify", "checks", "llm", "mcp", "ingest"]
 Port = Annotated[int, msgspec.Meta(ge=0, le=65_535)]
 
 
@@ -358,6 +361,28 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The AWS regions whose new resources are monitored automatically."""
     deploy: DeployConfig = DeployConfig()
     """How these settings are deployed to AWS."""
+    secrets: dict[str, str] = {}
+    """The source of each secret variable: ``secretsmanager:NAME``, ``ssm:/NAME`` or an ARN, with an optional ``#JSON_KEY``."""
+
+    def secret_variables(self, *uses: SecretUse) -> set[str]:
+        """Return the variables from which the given tables, by default all, read secrets."""
+        by_use: dict[SecretUse, list[str]] = {
+            "notify": [*map(variable_of, used_secrets(self.tell))] if self.tell else [],
+            "checks": [
+                *(it.password_env for it in self.checks.datastore.values()),
+                *(it.env for flow in self.checks.flow for it in flow.secrets.values()),
+            ],
+            "llm": [self.models.key_variable] if self.models else [],
+            "mcp": [it.token_variable for it in self.mcp.values()],
+            "ingest": [self.doors.token_variable] if self.doors else [],
+        }
+        return {it for use in uses or by_use for it in by_use[use] if it}
+
+    def secret_references(self, *uses: SecretUse) -> dict[str, SecretReference]:
+        """Return the entries of ``[secrets]`` that the given tables, by default all, use."""
+        region, profile = (self.aws[0].region, self.aws[0].profile) if self.aws else ("", "")
+        used, found = self.secret_variables(*uses), parse_references(self.secrets, region, profile)
+        return {name: it for name, it in found.items() if name in used}
 
     @property
     def workload_scopes(self) -> tuple[WorkloadScope, ...]:
@@ -383,6 +408,12 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         regions = [it.region for it in self.aws]
         if repeated := [it for it in regions if regions.count(it) > 1]:
             raise ValueError(f"aws: region {repeated[0]!r} is listed twice; remove one")
+        if unused := parse_references(self.secrets).keys() - self.secret_variables():
+            valid = ", ".join(sorted(self.secret_variables())) or "none"
+            raise ValueError(
+                f"[secrets] {min(unused)} is not used by any setting. Remove or rename it "
+                f"(valid names: {valid})"
+            )
 
 
 def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
@@ -446,6 +477,7 @@ def _parse(path: Path) -> tuple[EngineSettings, Manifest | None, AliasedToml]:
         raise Malformed(f"{path}: {file.as_written(error)}") from None
     except msgspec.ValidationError as error:
         page = "notifications" if "`$.tell" in str(error) else "operations"
+        page = "notifications" if "[secrets]" in str(error) else page
         page = "fixes" if "`$.action" in str(error) else page
         raise Malformed(
             f"{path}: {file.as_written(error)}; see docs/how-to/{page}.md for the format"

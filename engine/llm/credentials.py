@@ -1,10 +1,11 @@
-"""Loading of the LLM API key from a 0600 file or the environment, for the LLM worker only."""
+"""Loading of the LLM API key from AWS, a 0600 file or the environment, for the LLM worker only."""
 
 import os
 from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.codec import Malformed
 from engine.core.process.child_config import hidden_environment, read_secret_file
 from engine.llm.settings import LlmConfig
@@ -17,7 +18,8 @@ def read_key(models: LlmConfig, environment: Mapping[str, str] = os.environ) -> 
         Malformed: The key is missing, or other users can read its file.
     """
     if models.key_variable:
-        if found := environment.get(models.key_variable, "").strip():
+        key = AWS_SECRETS.read(models.key_variable) or environment.get(models.key_variable, "")
+        if found := key.strip():
             return found
         raise Malformed(
             f"${models.key_variable} is empty; set it to the API key, or change key_variable "

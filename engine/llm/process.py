@@ -6,6 +6,7 @@ from contextlib import closing
 
 import aiohttp
 
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import init_locked_process
@@ -28,6 +29,9 @@ async def run_llm_worker(paths: DataPaths) -> None:
     """
     await init_locked_process(paths.scribe, "scribe")
     models = read_worker_config(paths)
+    if models.key_variable:
+        AWS_SECRETS.add_from_file(paths.settings, [models.key_variable])
+        await AWS_SECRETS.prefetch(models.key_variable)
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as tasks:
             there = create_model_clients(models, session)

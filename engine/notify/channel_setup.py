@@ -133,7 +133,7 @@ def _build_paging_channel(
         way = NtfyChannel(url, to, secrets, session, zone)
         to = ()  # The recipients are displayed, but the name of a topic is like a password.
     elif step.by == "sns":
-        way = SnsChannel(tell.sns, zone)
+        way = SnsChannel(tell.sns, zone, secrets.aws_profile)
     elif step.by == "command":
         way = CommandChannel((*tell.command, *to), clock)
     else:

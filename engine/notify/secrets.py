@@ -15,7 +15,7 @@ import platformdirs
 from engine.core.codec import Malformed
 from engine.core.limitation import Limitation
 from engine.core.process.child_config import hidden_environment, read_secret_file
-from engine.notify.settings import NotifyConfig
+from engine.notify.settings import NotifierProcessConfig, NotifyConfig
 
 SECRETS: Mapping[str, str] = {
     "slack-bot-token": "xoxb-…, from your Slack app",
@@ -52,15 +52,31 @@ def needed_secrets(channel: str, notify: NotifyConfig) -> list[str]:
     return [needed] if needed else []
 
 
+def required_secrets(notify: NotifyConfig) -> list[str]:
+    """Return the names of the secrets that the configured channels and the heartbeat need."""
+    channels = NotifierProcessConfig(notify).ways
+    names = [name for it in channels for name in needed_secrets(it, notify)]
+    return [*names, "heartbeat-url"] if notify.heartbeat else names
+
+
+def used_secrets(notify: NotifyConfig) -> list[str]:
+    """Return the names of the required and the optional secrets of ``notify``."""
+    channels = NotifierProcessConfig(notify).ways
+    optional = ("slack-app-token", "pagerduty-api-token", "webhook-secret", "ntfy-token")
+    return [*required_secrets(notify), *(it for it in optional if it.split("-")[0] in channels)]
+
+
 def variable_of(name: str) -> str:
     """Return the name of the environment variable that may hold the secret ``name``."""
     return name.upper().replace("-", "_")
 
 
+SECRET_VARIABLES = tuple(map(variable_of, SECRETS))
+
+
 def without_secrets(environment: Mapping[str, str] = os.environ) -> dict[str, str]:
     """Return a copy of ``environment`` without the notifier's secrets, for a child process."""
-    ours = {variable_of(name) for name in SECRETS}
-    return {name: value for name, value in environment.items() if name not in ours}
+    return {name: value for name, value in environment.items() if name not in SECRET_VARIABLES}
 
 
 class Secrets:
@@ -68,6 +84,9 @@ class Secrets:
 
     Nothing is cached, so a changed token takes effect at once.
     """
+
+    aws_profile = ""
+    """The profile for channels that use AWS credentials. Empty for the standard chain."""
 
     def __init__(self, folder: str = "", environment: Mapping[str, str] = os.environ) -> None:
         """Read secrets from the given directory, by default the user's config directory."""
@@ -84,6 +103,10 @@ class Secrets:
         if found := self._environment.get(variable_of(name), "").strip():
             return found
         return read_secret_file(self.folder / name, "secret", may_be_missing=True)
+
+    def is_configured(self, name: str) -> bool:
+        """Check whether the optional secret ``name`` is meant to be used. Raises like ``find``."""
+        return bool(self.find(name))
 
     def is_exposed(self, name: str) -> bool:
         """Check whether the secret is in the environment, where the user's other programs can read it."""
@@ -115,5 +138,5 @@ def withhold_notifier_secrets() -> Generator[Mapping[str, str] | None]:
 
     Yield the full environment for the notifier process, or None if it contains no secrets.
     """
-    with hidden_environment(map(variable_of, SECRETS)) as ours:
+    with hidden_environment(SECRET_VARIABLES) as ours:
         yield {**os.environ, **ours} if ours else None

@@ -9,7 +9,7 @@ from engine.core.io.shared_files import own_exchange
 from engine.core.net.token import TOKEN_BYTES, load_or_create_token
 from engine.core.paths import DataPaths
 
-__all__ = ["agent_token", "agent_token_path", "sender_token"]
+__all__ = ["agent_token", "agent_token_path", "checked_token", "sender_token"]
 
 
 def sender_token(paths: DataPaths, file: str = "", variable: str = "") -> str:
@@ -24,7 +24,11 @@ def sender_token(paths: DataPaths, file: str = "", variable: str = "") -> str:
     # An isolated agent receives a copy of the token that the engine uses.
     if not (file or variable) or own_exchange() is not None:
         return load_or_create_token(paths.door_token)
-    token = _in_environment(variable) if variable else load_or_create_token(Path(file).expanduser())
+    token = (
+        checked_token(variable, os.environ.get(variable, ""))
+        if variable
+        else load_or_create_token(Path(file).expanduser())
+    )
     if not paths.door_token.exists() or paths.door_token.read_text().strip() != token:
         replace_file(paths.door_token, f"{token}\n", mode=PRIVATE)
     return token
@@ -44,8 +48,9 @@ def agent_token_path(paths: DataPaths, agent: str) -> Path:
     return paths.secrets / f"ingest-{agent}.token"
 
 
-def _in_environment(variable: str) -> str:
-    token = os.environ.get(variable, "").strip()
+def checked_token(variable: str, value: str) -> str:
+    """Return the ingest token in the ``value`` of ``variable``, or raise ``Malformed``."""
+    token = value.strip()
     hint = f"run: export {variable}=$(openssl rand -hex 32)"
     if not token:
         raise Malformed(f"[ingest]: the environment variable {variable} is not set; {hint}")

@@ -19,6 +19,7 @@ from engine.assistant.ask.quoting import (
     search_query_for,
 )
 from engine.assistant.ask.tool_result_cache import CachedToolResult, cache_results
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
@@ -97,6 +98,7 @@ def query_external_tools(
         return ()
     if settings is None or not settings.mcp:
         return ()
+    AWS_SECRETS.add(settings.secret_references("mcp"))
     servers = {
         name: replace(it, timeout_s=min(it.timeout_s, TOOL_TIMEOUT_S))
         for name, it in settings.mcp.items()

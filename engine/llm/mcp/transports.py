@@ -10,6 +10,7 @@ from typing import IO, Protocol
 import aiohttp
 import msgspec
 
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.codec import Malformed
 from engine.core.io.http_body import read_up_to
 from engine.core.process.parent_watch import die_with_parent_hook
@@ -277,7 +278,8 @@ async def open_http_transport(url: str, token_variable: str) -> AsyncGenerator[M
     """
     headers = {"Accept": "application/json, text/event-stream", "Content-Type": "application/json"}
     if token_variable:
-        token = os.environ.get(token_variable, "")
+        await AWS_SECRETS.prefetch(token_variable)
+        token = AWS_SECRETS.read(token_variable) or os.environ.get(token_variable, "")
         if not token:
             raise Malformed(f"the variable {token_variable} is empty; set it to the server's token")
         headers["Authorization"] = f"Bearer {token}"

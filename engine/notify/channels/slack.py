@@ -144,7 +144,7 @@ class SlackChannel:
         if letter.act is DeliveryAction.REPLY:
             return await self._reply(letter)
         body = render_slack_message(
-            letter.message, self._zone, buttons=bool(self._secrets.find("slack-app-token"))
+            letter.message, self._zone, buttons=self._secrets.is_configured("slack-app-token")
         )
         place = letter.receipt
         if letter.repeats and not place:

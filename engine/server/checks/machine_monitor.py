@@ -12,6 +12,7 @@ from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.streams import AccessLogStream
 from engine.config.loader import EngineSettings, manifest_of, settings_of
 from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.platforms.cluster_maps import CLUSTER_MAPS, ClusterMap
@@ -87,6 +88,7 @@ class MachineMonitor:
         streams: Sequence[AccessLogStream],
     ) -> CheckScheduler | None:
         """Check the services of ``fleet`` from now on. The checks restart only for edited settings."""
+        AWS_SECRETS.add(settings.secret_references("checks"))
         manifest, previous = manifest_of(self._paths, fleet), self._current
         if previous is not None:
             reader.continue_from(previous[2])

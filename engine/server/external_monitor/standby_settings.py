@@ -66,6 +66,8 @@ def standby_channels(notify: NotifyConfig, secrets: Secrets) -> StandbyChannels:
             continue
         if missing := [it for it in needed if it not in own]:
             left_out[channel] = f"the secret {missing[0]} is not a file in {secrets.folder}"
+        elif channel == "sns":
+            left_out[channel] = "it needs the AWS credentials of the engine's host"
         elif _is_local(channel, notify, own):
             left_out[channel] = "it needs a program, file or server on the engine's host"
         else:

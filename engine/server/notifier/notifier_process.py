@@ -11,6 +11,7 @@ from typing import Protocol
 import aiohttp
 import structlog
 
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
@@ -19,6 +20,7 @@ from engine.core.process.instance_lock import init_locked_process, lock_holder_p
 from engine.core.process.scheduler import current_scheduler
 from engine.core.signing import Ed25519Signer, Signer
 from engine.notify.ask_subprocess import AskRunner
+from engine.notify.aws_secrets import ReferencedSecrets
 from engine.notify.channel_setup import build_channels, zone_of
 from engine.notify.channels.discord import DiscordChannel
 from engine.notify.channels.discord_clicks import DiscordClicks
@@ -38,7 +40,7 @@ from engine.notify.journal import DeliveryJournal
 from engine.notify.message import NotificationMessage, message_of
 from engine.notify.message import format_time_of_day as time_of_day
 from engine.notify.responses import NotificationResponse
-from engine.notify.secrets import Secrets
+from engine.notify.secrets import SECRET_VARIABLES, Secrets
 from engine.notify.self_monitoring import ENGINE_SILENCE_MS
 from engine.notify.sender import DesiredNotification, Sender
 from engine.notify.settings import TEST_VARIABLE, NotifierProcessConfig, NotifyConfig
@@ -52,6 +54,8 @@ ENGINE_POLL_INTERVAL_S, MAX_WITHOUT_ENGINE_S = 1.0, 86_400.0
 """While the engine is down: how often to check for a new one, and how long to keep running."""
 TASK_RESTART_DELAY_S = 5.0
 """Delay before a crashed auxiliary task is restarted."""
+SECRETS_WAIT_S = 3.0
+"""How long the start waits for secrets from AWS. A channel whose secret is late retries."""
 MAX_EARLY_RESPONSES = 64
 """Maximum number of responses buffered at startup until the current notifications are known."""
 
@@ -82,7 +86,7 @@ async def _keep_restarting(run: Callable[[], Awaitable[None]]) -> None:
 
 def _has_secret(secrets: Secrets, name: str) -> bool:
     try:
-        return bool(secrets.find(name))
+        return secrets.is_configured(name)
     except Malformed as error:
         log.warning("secret_not_used", why=str(error))
         return False
@@ -112,6 +116,11 @@ async def run_notifier(paths: DataPaths) -> None:
     # Allow only one notifier, because two would send everything twice.
     await init_locked_process(paths.teller, "teller")
     orders = read_notifier_config(paths)
+    try:
+        AWS_SECRETS.add_from_file(paths.settings, SECRET_VARIABLES)
+    except Malformed as error:
+        log.warning("secret_not_used", why=str(error))
+    await AWS_SECRETS.prefetch(*SECRET_VARIABLES, timeout_s=SECRETS_WAIT_S)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
     with closing(DeliveryJournal(paths.teller_journal)) as journal:
         async with aiohttp.ClientSession() as session:
@@ -153,7 +162,7 @@ class Notifier:
         self._journal = journal
         self._clock = clock
         self._tell = tell = orders.tell or NotifyConfig()
-        secrets = secrets or Secrets(tell.secrets)
+        secrets = secrets or ReferencedSecrets(tell.secrets)
         crew = list(
             build_channels(tell, secrets, session, clock, journal.newest_receipt, orders.handover)
         )

@@ -84,7 +84,7 @@ class IngestServer:
     def __init__(
         self,
         intake: Intake,
-        token: str,
+        token: str | Callable[[], str],
         listen: ListenConfig,
         clock: Clock,
         names: ServiceNames | None = None,
@@ -98,7 +98,7 @@ class IngestServer:
 
         Args:
             intake: The queue for parsed records.
-            token: The bearer token that senders must present.
+            token: The bearer token that senders must present, or a function for the current one.
             listen: The listen address and TLS settings.
             clock: The source of the current time.
             names: The monitored services' names. With them, unknown services are reported to senders.
@@ -248,10 +248,13 @@ class IngestServer:
         """
         self._check_host(request)
         scheme, _, shown = request.headers.get("Authorization", "").partition(" ")
-        for token, intake in self._intakes:
+        accepted = [(it if isinstance(it, str) else it(), queue) for it, queue in self._intakes]
+        for token, intake in accepted:
             matches = hmac.compare_digest(shown.strip().encode(errors="replace"), token.encode())
-            if matches and scheme.lower() == "bearer":
+            if token and matches and scheme.lower() == "bearer":
                 return intake
+        if not accepted[0][0]:
+            raise IngestRejection(503, "the ingest token is unavailable; see the engine's log")
         raise IngestRejection(
             401, "missing or wrong ingest token; send Authorization: Bearer TOKEN"
         )
@@ -393,7 +396,7 @@ class _RejectedConnection(asyncio.Protocol):
 @asynccontextmanager
 async def serve_ingest(
     intake: Intake,
-    token: str,
+    token: str | Callable[[], str],
     listen: ListenConfig,
     clock: Clock,
     names: ServiceNames | None = None,

@@ -13,6 +13,7 @@ import msgspec
 
 from engine.checks.collector import CheckUnavailableError
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes, read_bounded_text
 from engine.core.io.files import replace_file
@@ -109,6 +110,11 @@ def _has_password(config: DatastoreConfig, take_password: Callable[[str], None],
 
 
 def _read_password(config: DatastoreConfig) -> str:
+    try:
+        if fetched := AWS_SECRETS.read(config.password_env):
+            return fetched
+    except Malformed as error:
+        raise CheckUnavailableError(str(error), remedy="Check its entry in [secrets].") from None
     if config.password_env:
         if config.password_env not in os.environ:
             raise CheckUnavailableError(

@@ -19,6 +19,7 @@ from engine.checks.synthetic.settings import (
     duration_ms,
     origin_of,
 )
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
 from engine.host import clock, files, identity
@@ -112,6 +113,11 @@ class FlowCollector(Collector):
 
 
 def _secret(name: str, source: SecretConfig) -> str:
+    try:
+        if fetched := AWS_SECRETS.read(source.env):
+            return fetched
+    except Malformed as error:
+        raise CheckUnavailableError(str(error), remedy="Check its entry in [secrets].") from None
     value = identity.own_variable(source.env)
     if source.file:
         path = Path(source.file)
