@@ -143,7 +143,7 @@ def secret_problems(settings: EngineSettings) -> list[str]:
     renamed = standard_names("settings")[()]
     for table, content in msgspec.to_builtins(settings).items():
         if table != "secrets":
-            texts = _texts(renamed.get(table, table), content)
+            texts = _texts(renamed.get(table) or table, content)
             problems += [f"{path} {it}" for path, text in texts if (it := _problem(path, text))]
     return list(dict.fromkeys(problems))
 

@@ -32,6 +32,7 @@ class _TestRecord(msgspec.Struct):
     channel: str
     delivered_ms: int = 0
     unconfirmed: int = 0
+    unconfirmed_resolutions: int = 0
     is_open: bool = False
     """Whether the receiver may have an alert that must be resolved."""
     error: str = ""
@@ -120,7 +121,10 @@ class StartupCheck:
         self, channel: ConfiguredChannel, closing: Notification, record: _TestRecord
     ) -> DeliveryError | None:
         error = await _send(channel, closing)
-        record.is_open = error is not None
+        # A failing command or webhook may page somebody with every attempt.
+        if error and error.may_have_arrived and channel.member.habit is not DeliveryMode.ALERT:
+            record.unconfirmed_resolutions += 1
+        record.is_open = error is not None and record.unconfirmed_resolutions < MAX_UNCONFIRMED
         if record.delivered_ms:
             record.error = to_plain_line(f"cannot resolve the test alert: {error}") if error else ""
         return error

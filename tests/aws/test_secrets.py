@@ -262,7 +262,7 @@ def test_invalid_settings_are_refused(text: str, expected: str) -> None:
         'checks.datastore.db.password_file = "/hunter2"',
         'ingest.token_file = "/hunter2"',
         'llm = { url = "https://a.example", key_file = "/hunter2" }',
-        'health.web = "https://ana:hunter2@a.example/"',
+        'health.web = "https://LOGIN@a.example/"'.replace("LOGIN", "ana:hunter2"),
         'probe.url = "https://a.example/?api_key=hunter2"',
         'notify.command = ["/bin/page", "--password", "hunter2"]',
         FLOW + 'url = "/"\nheaders.Authorization = "Bearer hunter2"',

@@ -63,6 +63,13 @@ def test_unconfirmed_attempts_are_limited_and_reveal_nothing(tmp_path: Path) -> 
     assert len(channel.sent) == MAX_UNCONFIRMED
 
 
+def test_failing_command_is_not_run_forever(tmp_path: Path) -> None:
+    channel = ScriptedChannel(
+        tmp_path, "command", *[DeliveryError("1", may_have_arrived=True)] * 20
+    )
+    assert channel.run("a") == (ChannelTest("command", 0, "1"),)
+
+
 def test_failed_resolution_is_retried_without_a_new_alert(tmp_path: Path) -> None:
     channel = ScriptedChannel(tmp_path, "pagerduty", None, DeliveryError("429"))
     assert channel.run("a")[0].delivered_ms
