@@ -18,6 +18,7 @@ from engine.incidents.runbooks.directory import list_runbook_files
 from engine.remediation.resources.bindings import in_cloud, on_this_machine
 from infra.environments import SETTINGS_NAME, Environment
 from infra.names import ResourceNames
+from infra.secret_access import secret_problems
 
 
 def save_options(file: Path, options: Mapping[str, str]) -> None:
@@ -38,7 +39,7 @@ def stage_settings(file: Path, environment: Environment, parent: Path) -> Path:
         Malformed: The settings need this machine, or contain a secret.
     """
     settings, _, rules = read_settings(file)
-    if problems := [*_machine_problems(settings, rules)]:
+    if problems := [*_machine_problems(settings, rules), *secret_problems(settings)]:
         raise Malformed(f"{file} cannot be deployed: {'; '.join(problems)}")
     tables, files = deployed_tables(read_toml(file), environment), dict[str, bytes]()
     for key in ("fleet", "policy"):
@@ -94,11 +95,12 @@ def _machine_problems(settings: EngineSettings, rules: Rules) -> Iterator[str]:
         "[[checks.command]]": settings.checks.command,
         "changes.repository": settings.changes.repository,
         "handover.command": rules.handover.command,
-        "notify.command": notify and notify.command,
+        "handover.webhook": rules.handover.webhook,  # Its URL may be a secret.
+"notify.command": notify and notify.command,
         "notify.apprise": notify and notify.apprise,
         "notify.public_url": notify and notify.public_url,
         "runbooks.model": settings.runbooks and settings.runbooks.model,
         "ca_file": any(it and it.ca_file for it in (settings.promise, *stores)),
     }.items():
         if is_used:
-            yield f"{name} needs this machine, so remove it"
+            yield f"{name} does not work in a deployment, so remove it"

@@ -19,31 +19,46 @@ class Sandbox:
         self.vpc: str = account.resources.ids["vpc"]
         self._topics: set[str] = set()
         sqs = account.aws("sqs")
-        self._mailbox = sqs.create_queue(QueueName="mailbox", tags={"incident-commander:ignore": "true"})["QueueUrl"]
+        self._mailbox = sqs.create_queue(
+            QueueName="mailbox", tags={"incident-commander:ignore": "true"}
+        )["QueueUrl"]
         found = sqs.get_queue_attributes(QueueUrl=self._mailbox, AttributeNames=["QueueArn"])
         self._mailbox_arn = found["Attributes"]["QueueArn"]
         ec2 = account.aws("ec2")
         ec2.modify_vpc_attribute(VpcId=self.vpc, EnableDnsHostnames={"Value": True})
         gateway = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
         ec2.attach_internet_gateway(InternetGatewayId=gateway, VpcId=self.vpc)
-        for it in ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [self.vpc]}])["RouteTables"]:
-            ec2.create_route(RouteTableId=it["RouteTableId"], DestinationCidrBlock="0.0.0.0/0", GatewayId=gateway)
+        for it in ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [self.vpc]}])[
+            "RouteTables"
+        ]:
+            ec2.create_route(
+                RouteTableId=it["RouteTableId"], DestinationCidrBlock="0.0.0.0/0", GatewayId=gateway
+            )
 
     def environment(self) -> dict[str, str]:
         """Return the variables that lead the owner's commands only to this account."""
         found = self.account.environment()
         # The account's endpoint does not pass on streamed uploads.
         direct = found["AWS_ENDPOINT_URL_S3_FOR_CLOUDFORMATION"]
-        return found | {"AWS_ENDPOINT_URL": self.account.team_endpoint.url, "AWS_ENDPOINT_URL_S3": direct}
+        return found | {
+            "AWS_ENDPOINT_URL": self.account.team_endpoint.url,
+            "AWS_ENDPOINT_URL_S3": direct,
+        }
 
     def new_pages(self) -> list[str]:
         """Subscribe to any new topic for people, and return the messages that have arrived."""
         sns, sqs = self.account.aws("sns"), self.account.aws("sqs")
-        topics = {it["TopicArn"] for it in sns.list_topics()["Topics"] if it["TopicArn"].endswith("-people")}
+        topics = {
+            it["TopicArn"]
+            for it in sns.list_topics()["Topics"]
+            if it["TopicArn"].endswith("-people")
+        }
         for arn in topics - self._topics:
             sns.subscribe(TopicArn=arn, Protocol="sqs", Endpoint=self._mailbox_arn)
         self._topics, pages = topics, list[str]()
-        for it in sqs.receive_message(QueueUrl=self._mailbox, MaxNumberOfMessages=10).get("Messages", ()):
+        for it in sqs.receive_message(QueueUrl=self._mailbox, MaxNumberOfMessages=10).get(
+            "Messages", ()
+        ):
             body = json.loads(it["Body"])
             pages.append(f"{body.get('Subject')}\n{body['Message']}")
             sqs.delete_message(QueueUrl=self._mailbox, ReceiptHandle=it["ReceiptHandle"])

@@ -32,8 +32,13 @@ def run_sandbox() -> int:
 async def _serve(directory: Path) -> None:
     async with running_sandbox(directory) as sandbox:
         # The rehearsal must not replace the history or the keys of a real deployment.
-        homes = {f"XDG_{it}_HOME": str(directory / "user" / it.lower()) for it in ("STATE", "CONFIG")}
-        exports = (f"export {name}={shlex.quote(it)}" for name, it in (sandbox.environment() | homes).items())
+        homes = {
+            f"XDG_{it}_HOME": str(directory / "user" / it.lower()) for it in ("STATE", "CONFIG")
+        }
+        exports = (
+            f"export {name}={shlex.quote(it)}"
+            for name, it in (sandbox.environment() | homes).items()
+        )
         lines = ("unset $(env | grep -o '^AWS_[A-Z0-9_]*')", *exports, "")
         replace_file(directory / "env", "\n".join(lines), mode=PRIVATE)
         print(
@@ -52,4 +57,7 @@ async def _serve(directory: Path) -> None:
                 return
             if scenario := SCENARIOS.get(line.strip()):
                 await asyncio.to_thread(scenario.inject, sandbox.account)
-            print(scenario.inject.__doc__ if scenario else f"Choose from {', '.join(SCENARIOS)}.", flush=True)
+            print(
+                scenario.inject.__doc__ if scenario else f"Choose from {', '.join(SCENARIOS)}.",
+                flush=True,
+            )

@@ -34,7 +34,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default="shop",
         help="play in this sample account (default: shop)",
     )
-    parser.add_argument("--sandbox", action="store_true", help="keep the account shop running, to try `connect --aws` and `deploy` in it")
+    parser.add_argument(
+        "--sandbox",
+        action="store_true",
+        help="keep the account shop running, to try `connect --aws` and `deploy` in it",
+    )
     parser.add_argument("--list", action="store_true", help="list the scenarios and exit")
     parser.add_argument(
         "--database-account",
