@@ -37,7 +37,7 @@ PURE_FOLDERS := replay simulator laws unit/agents unit/consensus/state_machine u
 	unit/evaluation unit/remediation/kubernetes unit/core/stats
 HAVE_DEADLINES := laws/test_message_limits unit/agents/test_probe_evidence unit/agents/test_agent_process unit/evaluation/test_command
 COMPUTING := $(filter-out $(CORE_TESTS) $(HAVE_DEADLINES:%=tests/%.py),$(wildcard $(PURE_FOLDERS:%=tests/%/test_*.py))) \
-	$(patsubst %,tests/aws/test_%.py,assembly templates permissions optional_stacks seam tunnel_stack) tests/unit/bench/test_responder_comparison.py tests/unit/bench/test_plan_assessment.py
+	$(patsubst %,tests/aws/test_%.py,assembly connected_stacks templates permissions optional_stacks seam tunnel_stack) tests/unit/bench/test_responder_comparison.py tests/unit/bench/test_plan_assessment.py
 # The live tests and the marker expression for COMPUTING. Empty values select all tests, and `make test` narrows both.
 LIVE :=
 COMPUTING_MARKS :=

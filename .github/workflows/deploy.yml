@@ -22,7 +22,7 @@ on:
         description: Where to deploy
         type: choice
         required: true
-        options: [dev, staging, prod]
+        options: [dev, staging, prod, small]
 
 permissions:
   contents: read

@@ -117,9 +117,10 @@ async def _run_with_console(
     if already:
         print(f"monitoring continues. To uninstall: {COMMAND} admin uninstall {config}")
         return 0
+    install = "deploy apply small --config" if getattr(args, "aws", False) else "connect --install"
     print(
         f"monitoring has stopped. To restart: {COMMAND} serve engine --config {config}; "
-        f"to install as a service: {COMMAND} connect --install {config}"
+        f"to install as a service: {COMMAND} {install} {config}"
     )
     return 0
 

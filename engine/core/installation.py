@@ -1,12 +1,16 @@
 """The name by which users run this copy of the program."""
 
+import os
 from pathlib import Path
 
-__all__ = ["COMMAND", "INSTALLED", "PACKAGE"]
+__all__ = ["COMMAND", "CONSOLE_COMMAND", "INSTALLED", "PACKAGE"]
 
 INSTALLED = (Path(__file__).resolve().parents[2] / "__init__.py").exists()
 """Whether this copy was installed from a wheel. Only then is the whole tree one package."""
 PACKAGE = "incident-commander"
 """The name of the package and of its installed command."""
-COMMAND = PACKAGE if INSTALLED else "main.py"
+_DEPLOYMENT = os.environ.get("IC_ENVIRONMENT", "")
+COMMAND = PACKAGE if INSTALLED or _DEPLOYMENT else "main.py"
 """The command that messages tell the user to run."""
+CONSOLE_COMMAND = f"{COMMAND} deploy screens {_DEPLOYMENT}" if _DEPLOYMENT else f"{COMMAND} console"
+"""The command that opens this engine's console. On AWS, that needs a tunnel."""

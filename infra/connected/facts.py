@@ -80,7 +80,9 @@ def with_account_facts(
         grants=read_grants(settings, resources, cloud, read_only=read_only),
         polling_usd=round(_polling_usd(settings, surveys), 2),
         notes=(*_notes(environment, settings, read_only=read_only), *notes),
-        notify_digest=hashlib.sha256(msgspec.json.encode((settings.tell, settings.secrets, email))).hexdigest()[:12],
+        notify_digest=hashlib.sha256(
+            msgspec.json.encode((settings.tell, settings.secrets, email))
+        ).hexdigest()[:12],
     )
     return replace(environment, facts=facts)
 

@@ -95,8 +95,8 @@ def _machine_problems(settings: EngineSettings, rules: Rules) -> Iterator[str]:
         "[[checks.command]]": settings.checks.command,
         "changes.repository": settings.changes.repository,
         "handover.command": rules.handover.command,
-        "handover.webhook": rules.handover.webhook,  # Its URL may be a secret.
-"notify.command": notify and notify.command,
+        "handover.webhook": settings.policy and rules.handover.webhook,  # Its URL may be a secret.
+        "notify.command": notify and notify.command,
         "notify.apprise": notify and notify.apprise,
         "notify.public_url": notify and notify.public_url,
         "runbooks.model": settings.runbooks and settings.runbooks.model,

@@ -138,7 +138,7 @@ def _hazard_lines(folder: DeployRunDirectory) -> tuple[str, ...]:
             f"; costs {cost.after_usd:.0f} USD a month when idle, budget {cost.budget_usd:.0f}"
         )
     shown = [
-        f"{_LEVEL_HEALTH[hazard.level].value} {hazard.kind} "
+        f"{_LEVEL_HEALTH[hazard.level].value} {hazard.kind}{' ' * bool(hazard.stack)}"
         f"{'.'.join(filter(None, (hazard.stack, hazard.resource)))}: {hazard.why}"
         for hazard in plan.hazards[:SHOWN_HAZARDS]
     ]

@@ -96,7 +96,7 @@ def build_compute(
         _add_swarm_services(context)
     notes = [msgspec.to_builtins(it) for it in environment.facts.notes]
     stack.add_metadata(
-        PLAN_METADATA_KEY, {"polling_usd": environment.facts.polling_usd, "notes": notes}
+        PLAN_METADATA_KEY, {"polling_usd": str(environment.facts.polling_usd), "notes": notes}
     )
     cdk.CfnOutput(stack, SETTINGS_OUTPUT, value=environment.settings_file.parent.name)
     cdk.CfnOutput(stack, "Cluster", value=part.names.cluster)

@@ -22,7 +22,7 @@ OWNERS = {
         alarm_address="on-call@example.com",
         operators=OPERATORS,
     )
-    for name in ("dev", "staging", "prod")
+    for name in ("dev", "staging", "prod", "small")
 }
 BUILD = "0123abcd"
 

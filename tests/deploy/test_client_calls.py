@@ -49,6 +49,7 @@ DEPLOYS = {
         "PutObject",
     },
     "secretsmanager": {"GetSecretValue"},
+"sns": {"ListSubscriptionsByTopic"},
 }
 """Permissions by service, excluding those for encryption keys and the CDK's own roles."""
 

@@ -16,7 +16,7 @@ from lab.bench.aws.deploy_cycle import run_deploy_cycle
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(900)]
 
-EIGHT = [
+CHECKS = [
     "dynamodb",
     "kinesis",
     "opensearch",
@@ -25,6 +25,9 @@ EIGHT = [
     "websocket",
     "agents",
     "performance",
+    "monitoring",
+    "paging",
+    "settings",
 ]
 PROVES_NOTHING = {"opensearch"}
 """Inconclusive checks: the emulator's collection has no search engine."""
@@ -50,7 +53,7 @@ def test_a_bad_update_is_rolled_back_and_the_previous_build_is_healthy_again() -
 
         for report in (loop.deployed, loop.returned):
             found = verdicts(report.findings)
-            assert list(found) == EIGHT
+            assert list(found) == CHECKS
             for check, verdict in found.items():
                 expected = (
                     {DeployCheckVerdict.CONTROL_PLANE_ONLY}

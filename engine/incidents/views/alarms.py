@@ -22,7 +22,7 @@ from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.state import IncidentLifecycleState
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, CONSOLE_COMMAND
 from engine.core.types import FaultKind, Hypothesis, OutcomeKind, ServiceName, SignalKind
 from engine.diagnosis.citations import cited_finding
 from engine.incidents.views.blockers import blocking_reason, instance_reason, not_done_because
@@ -108,7 +108,7 @@ def escalation_alarms(
             # Page for the approval, since nobody watches the console all night.
             remedy = (
                 f"Incident Commander {describe_proposed_fix(incident, council, resources)}; "
-                f"to approve, run {COMMAND} console and press a"
+                f"to approve, run {CONSOLE_COMMAND} and press a"
             )
             alarms.append(_with_plan(incident, council, "asks", "approval required", remedy))
         if incident.status is not IncidentStatus.HANDED_OVER:

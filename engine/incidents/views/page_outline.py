@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from engine.checks.sites.walk_causes import WALK_CAUSES
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, CONSOLE_COMMAND
 from engine.incidents.views.change_facts import MAX_HEADLINE_COMMAND, change_to_undo, undo_step
 from engine.notify.engine_status import (
     TRACE,
@@ -21,7 +21,7 @@ from engine.summary.walks import failing_hop, stated_walk_cause, walk_advice, wa
 MAX_HOP_LINES = 2
 MAX_CHANGE_CHARACTERS = 200
 """About five lines on a phone."""
-_APPROVAL = f"approve or reject the plan in {COMMAND} console"
+_APPROVAL = f"approve or reject the plan in {CONSOLE_COMMAND}"
 _BACKGROUND = (
     *(FieldLabel.SYMPTOM, FieldLabel.AFFECTED, FieldLabel.VERDICT, FieldLabel.DIGEST),
     *(COMPARISON_LABEL, TRACE),

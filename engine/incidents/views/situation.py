@@ -18,7 +18,7 @@ from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.probation import relapsed_incidents
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, CONSOLE_COMMAND
 from engine.core.types import (
     FaultKind,
     IncidentAcknowledged,
@@ -87,7 +87,7 @@ MAX_NAMED = 6
 MAX_NOTES = 3
 CURRENT_LINE_MS = 30_000
 """A line that has not been logged for this long is quoted as a past error."""
-CONSOLE = f"{COMMAND} console"
+CONSOLE = CONSOLE_COMMAND
 
 """The command with which a person reviews a plan and decides on it."""
 _PROGRESS_TEXTS = {

@@ -6,7 +6,7 @@ import msgspec
 
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, CONSOLE_COMMAND
 from engine.core.types import RevertChange
 from engine.diagnosis.scope import scope_of
 from engine.incidents.views.blockers import approval_reason, blocking_reason, not_done_because
@@ -65,7 +65,7 @@ def undo_progress(change: ShownChange, machine: IncidentStateMachine) -> UndoPro
     if incident.status is IncidentStatus.AWAITING_APPROVAL:
         message = (
             f"Approval required for {key}: {approval_reason(incident, machine)}. To approve, "
-            f"run {COMMAND} console and press a."
+            f"run {CONSOLE_COMMAND} and press a."
         )
         return UndoProgress(UndoStage.NEEDS_APPROVAL, message, key)
     if incident.status is IncidentStatus.OBSERVED:

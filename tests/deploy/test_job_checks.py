@@ -1,0 +1,68 @@
+"""The health checks pass only for an engine that reads the account and delivers a page."""
+
+import time
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from engine.core.aws.deployment_report import DeploymentReport
+from infra.deploy.health import job
+from infra.deploy.health.suite import DeployCheckContext, run_checks
+from infra.environments import load_environment
+from infra.localaws import LocalAws
+
+pytestmark = pytest.mark.fleet
+
+WORKING = {
+    "has_quorum": True,
+    "services": 2,
+    "read": 2,
+    "channels": ("sns",),
+    "delivered_ms": {"sns": 1},
+}
+
+
+async def test_each_missing_proof_lowers_its_verdict(tmp_path, monkeypatch):
+    monkeypatch.setattr(job, "START_S", 0)
+    async with LocalAws(tmp_path) as emulator:
+        clients = {it: emulator.client(it) for it in ("dynamodb", "sns", "ecs")}
+        clients["dynamodb"].create_table(
+            TableName="ic-local-state",
+            KeySchema=[{"AttributeName": "key", "KeyType": "HASH"}],
+            AttributeDefinitions=[{"AttributeName": "key", "AttributeType": "S"}],
+            BillingMode="PAY_PER_REQUEST",
+        )
+        topic = clients["sns"].create_topic(Name="people")["TopicArn"]
+        cloud = SimpleNamespace(client=clients.get, poll_s=0)
+        context = DeployCheckContext(
+            load_environment("local"),
+            cloud,
+            {"PeopleTopicArn": topic},
+            "new",
+            frozenset(),
+            tmp_path,
+        )
+
+        def verdicts(build="new", age_s=0, **changes):
+            item = {
+                "key": {"S": "heartbeat/engine"},
+                "at_ms": {"N": str(round(1_000 * (time.time() - age_s)))},
+                "build": {"S": build},
+                "report": {
+                    "S": msgspec.json.encode(DeploymentReport(**WORKING | changes)).decode()
+                },
+            }
+            clients["dynamodb"].put_item(TableName="ic-local-state", Item=item)
+            return " ".join(it.verdict for it in run_checks(context, job.job_checks()))
+
+        assert verdicts() == "ok degraded ok"
+        clients["sns"].subscribe(
+            TopicArn=topic, Protocol="sqs", Endpoint="arn:aws:sqs:us-east-1:123456789012:pages"
+        )
+        assert verdicts() == "ok ok ok"
+        assert verdicts(build="old") == verdicts(age_s=600) == "failed failed failed"
+        assert verdicts(read=0) == verdicts(has_quorum=False) == "failed ok ok"
+        assert verdicts(read=1, unread=("db",)) == "degraded ok ok"
+        assert verdicts(channels=("sns", "slack")) == "ok failed ok"
+        assert verdicts(pending_policy="low: ask") == "ok ok degraded"
