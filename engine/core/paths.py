@@ -4,7 +4,8 @@ Other users can traverse the data directory but not list it. Secrets are in subd
 0700. Unix sockets have short names, because a socket path is limited to 108 bytes.
 
 If the processes run on separate machines, they share the data directory. Each then also has a
-private directory, which holds what would otherwise be in the 0700 subdirectories.
+private directory, which holds what would otherwise be in the 0700 subdirectories, and its sockets.
+``engine.server.delivery.socket_relay`` connects those sockets to the actuator's.
 
 In an installation by root, only root can write to the top directory (``is_isolated``).
 """
@@ -280,27 +281,27 @@ class DataPaths:
     @property
     def status_socket(self) -> Path:
         """The actuator's read-only socket for the status of the services on its machine."""
-        return self.root / "status.sock"
+        return self.private / "status.sock"
 
     @property
     def checks_socket(self) -> Path:
         """The actuator's socket for the results of the direct checks on its machine."""
-        return self.root / "checks.sock"
+        return self.private / "checks.sock"
 
     @property
     def changes_socket(self) -> Path:
         """The actuator's socket for the recent changes on its machine, without their diffs."""
-        return self.root / "changes.sock"
+        return self.private / "changes.sock"
 
     @property
     def diagnostics_socket(self) -> Path:
         """The actuator's read-only socket for snapshots of its machine and for Kubernetes objects."""
-        return self.root / "diag.sock"
+        return self.private / "diag.sock"
 
     @property
     def log_socket(self) -> Path:
         """The actuator's socket for the container logs that only it may read."""
-        return self.root / "logs.sock"
+        return self.private / "logs.sock"
 
     def relay_socket(self, place: int) -> Path:
         """Return the socket on which the agent with index ``place`` receives relayed telemetry."""

@@ -37,6 +37,7 @@ class Domain(StrEnum):
     NODE_STATUS = "incident-commander/1/node-status"
     NODE_QUERY = "incident-commander/1/node-query"
     WEB_LOGIN = "incident-commander/1/web-login"
+    SOCKET_RELAY = "incident-commander/1/socket-relay"
 
 
 class KeyFileError(ValueError):

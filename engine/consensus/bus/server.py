@@ -215,18 +215,29 @@ def bus_permissions(
     """Return the publish and subscribe permissions of each bus user."""
     rights: dict[str, BusPermissions] = {}
     for agent in map(name_in_subject, agents):
-        own = ("pbft", "head", "submit", "ordered", "ledger", "fetch")
+        own = ("pbft", "head", "submit", "ordered", "ledger", "fetch", "relay")
         shown = ("trace", "status", "certificate")
         rights[agent] = BusPermissions(
             (*(f"{word}.{agent}" for word in own + shown), f"pbft.{agent}.*"),
             (
                 *("pbft.*", f"pbft.*.{agent}", "head.*", "submit.*", "ordered.*", "fetch.*"),
-                *("ledger.*", "seen.*"),
+                *("ledger.*", "seen.*", f"relay.actuator.{agent}"),
             ),
         )
     rights["actuator"] = BusPermissions(
-        tuple(f"{it}.actuator" for it in ("submit", "frozen", "snapshot", "changes", "peers")),
-        ("ordered.*", "certificate.*", "frozen.*", "snapshots.*", "changelog.*", "peers.*"),
+        (
+            *(f"{it}.actuator" for it in ("submit", "frozen", "snapshot", "changes", "peers")),
+            "relay.actuator.*",
+        ),
+        (
+            "ordered.*",
+            "certificate.*",
+            "frozen.*",
+            "snapshots.*",
+            "changelog.*",
+            "peers.*",
+            "relay.*",
+        ),
     )
     rights["probe"] = BusPermissions(("submit.probe",), ("ordered.*",))
     followed = ("ledger.*", "head.*", "ordered.*")
@@ -236,6 +247,7 @@ def bus_permissions(
             *relayed,
             *(f"{it}.engine" for it in ("fetch", "freeze", "news", "seen", "snapshots", "trouble")),
             "changelog.engine",
+            "relay.engine",
         ),
         (
             *followed,
@@ -247,6 +259,7 @@ def bus_permissions(
             "node.*",
             "snapshot.*",
             "changes.*",
+            "relay.actuator.engine",
         ),
     )
     for operator in operators:

@@ -6,7 +6,8 @@ that they were ordered. ``ledger.A`` carries the entries that A executed, and ``
 X's requests for older entries. ``trace.A``, ``status.A`` and ``certificate.A`` carry an agent's
 output for UI clients and the actuator. ``snapshot.X`` carries X's snapshots of evidence, and
 ``snapshots.engine`` the engine's requests and receipts for them. ``peers.X`` carries the addresses
-and calls of X's machine.
+and calls of X's machine. ``relay.X`` carries X's input to the actuator's sockets, and
+``relay.actuator.X`` their output for X.
 """
 
 import re

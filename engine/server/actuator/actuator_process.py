@@ -15,7 +15,8 @@ from typing import NamedTuple
 
 import structlog
 
-from engine.config.loader import binding_digests, demo_settings_file, settings_of
+from engine.config.loader import EngineSettings, binding_digests, demo_settings_file, settings_of
+from engine.config.reload import watch_settings
 from engine.consensus.bus.nats import NatsBus, connect_to_bus, create_and_publish_bus_key
 from engine.consensus.client import Submitter
 from engine.consensus.cluster.bootstrap import (
@@ -49,6 +50,7 @@ from engine.server.checks.machine_monitor import MachineMonitor
 from engine.server.checks.peer_exchange import PeerExchange
 from engine.server.delivery.change_delivery import ChangeSender
 from engine.server.delivery.evidence_recorder import EvidenceRecorder
+from engine.server.delivery.socket_relay import export_sockets
 from engine.server.diagnostics.diagnostic_socket import serve_diagnostic_socket
 from engine.server.discovery.workload_discovery import WorkloadDiscovery
 
@@ -112,12 +114,12 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
     async with aclosing(monitor):
         while True:
             fleet = amendments_of(known[-1] if known else genesis).fleet_in(manifest)
-            ordered = DeferredReporter()
+            ordered, settings = DeferredReporter(), settings_of(paths)
             awaits_shop = not (paths.settings.exists() or demo_settings_file(paths).exists())
             async with (
                 open_executor(paths, clock, evidence, changes, fleet, monitor) as executor,
-                discovery.running(settings_of(paths), fleet, ordered.submit),
-                serve_diagnostic_socket(paths, evidence) if abroad is None else nullcontext(),
+                discovery.running(settings, fleet, ordered.submit),
+                serve_diagnostic_socket(paths, evidence),
             ):
                 with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
                     actuator = Actuator(
@@ -134,6 +136,9 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
                         serve_actuator_status(paths, partial(_epoch_of, actuator)),
                         _freeze_listener(paths, abroad, actuator, signer),
                         _reopen_for_shop(paths, actuator) if awaits_shop else nullcontext(),
+                        _reopen_for_settings(paths, settings, actuator)
+                        if abroad
+                        else nullcontext(),
                     ):
                         await _serve_bus(
                             *(paths, abroad, actuator, signer, ordered, genesis),
@@ -179,6 +184,18 @@ async def _reopen_for_shop(paths: DataPaths, actuator: Actuator) -> AsyncGenerat
         waiting.cancel()
 
 
+@asynccontextmanager
+async def _reopen_for_settings(
+    paths: DataPaths, settings: EngineSettings | None, actuator: Actuator
+) -> AsyncGenerator[None]:
+    """Make ``actuator`` reopen its executors when an engine that is redeployed later writes new settings."""
+    watching = asyncio.create_task(watch_settings(paths, lambda: settings, actuator.another_fleet))
+    try:
+        yield
+    finally:
+        watching.cancel()
+
+
 async def _serve_bus(
     paths: DataPaths,
     abroad: RemoteActuatorAddresses | None,
@@ -213,6 +230,8 @@ async def _serve_bus(
             learning = tasks.create_task(
                 peers.record_calls(config, ordered.submit, actuator.is_busy)
             )
+            agents = [it.id for it in genesis.agents]
+            relaying = tasks.create_task(export_sockets(paths, bus, signer, agents))
             await run_until_event(
                 actuator.retired, execute_requests(actuator, bus, submitter, sync)
             )
@@ -221,6 +240,7 @@ async def _serve_bus(
             following.cancel()
             mapping.cancel()
             learning.cancel()
+            relaying.cancel()
     finally:
         await bus.close()
 

@@ -215,6 +215,7 @@ class Agent:
                 for name, work in {
                     "replica": self._runtime.run(),
                     "submitter": self._submitter.run(),
+                    "relay": self._mirror_sockets(),
                     "senses": self._sense(),
                     "mind": self._think(),
                     "orders": self._remind_actuator(),
@@ -306,6 +307,12 @@ class Agent:
         self._trace.append(event)
 
     # --- Telemetry and planning -------------------------------------------------------------------
+
+    async def _mirror_sockets(self) -> None:
+        # Import lazily: a restarted agent must rejoin the consensus quickly.
+        from engine.server.delivery.socket_relay import mirror_sockets
+
+        await mirror_sockets(self._paths, self._bus, self._id, self._council.genesis.actuator)
 
     async def _sense(self) -> None:
         """Collect this agent's telemetry, and restart the collection when the fleet changes."""

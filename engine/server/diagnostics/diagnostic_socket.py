@@ -243,7 +243,7 @@ async def query_actuator(path: Path, query: ActuatorQuery) -> Diagnostics:
                 writer.close()
     except (OSError, EOFError, ValueError, asyncio.LimitOverrunError):
         raise QueryFailed(
-            "the actuator did not answer: it is busy, stopped or on another machine"
+            "the actuator did not answer: it is busy, stopped or unreachable"
         ) from None
     if reply.error:
         raise QueryFailed(reply.error)

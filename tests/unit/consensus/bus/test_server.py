@@ -30,11 +30,13 @@ def test_each_user_may_publish_only_under_its_own_name() -> None:
         "snapshot.actuator",
         "changes.actuator",
         "peers.actuator",
+        "relay.actuator.*",
     )
     assert rights["probe"].publish == ("submit.probe",)
     assert rights["engine"].publish == (
         *("submit.operator", "fetch.engine", "freeze.engine", "news.engine"),
         *("seen.engine", "snapshots.engine", "trouble.engine", "changelog.engine"),
+        "relay.engine",
     )
     assert [user for user, it in rights.items() if "changes.*" in it.subscribe] == ["engine"]
     assert rights["operator"].publish == ("submit.operator", "freeze.operator")
