@@ -1,6 +1,7 @@
 """``fleet``: shows or changes the list of monitored services. The ledger records changes."""
 
 import argparse
+import sys
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
@@ -10,6 +11,7 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.component import add_optional_data_dir, find_instance
 from engine.cli.edited_settings import validate_settings_text
+from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.service_argument import entry_for
 from engine.cli.submit import (
@@ -27,6 +29,7 @@ from engine.config.loader import (
     with_bindings,
 )
 from engine.config.services import read_fleet, toml
+from engine.config.settings_digest import settings_digest
 from engine.consensus.cluster.fleet_changes import (
     differences,
     merge_discovered_services,
@@ -42,12 +45,14 @@ from engine.core.io.toml_files import replace_toml, toml_text
 from engine.core.paths import DataPaths
 from engine.core.types import ServiceName
 from engine.stream.local_instances import live_instances
+from engine.stream.remote import RemoteEngine
 from engine.telemetry.ignored_services import add_ignored_service
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = ["add_arguments", "run"]
 
 TIMEOUT_S = 90.0
+NO_CHANGES = "no changes: these services are already monitored"
 DEFAULT_SETTINGS_FILE = "incident-commander.toml"
 """The settings file that ``connect`` writes by default."""
 MAX_PATH_BYTES = 4 << 10
@@ -84,12 +89,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="save the service's alias (its other name in telemetry) in this settings file "
         f"(default: {DEFAULT_SETTINGS_FILE}, else the instance's settings file)",
     )
-    add_optional_data_dir(parser)
+    add_engine_arguments(parser)
 
 
 def add_show_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``fleet show``."""
-    add_optional_data_dir(parser)
+    add_engine_arguments(parser)
     parser.set_defaults(word=None, file=None, name=None, config=None)
 
 
@@ -138,7 +143,10 @@ def _add_change_arguments(
     for dest, (metavar, text) in zip(("file", "name"), shown, strict=False):
         parser.add_argument(dest, nargs="?", metavar=metavar, help=text)
     parser.add_argument("--config", type=Path, metavar="FILE", help=config)
-    add_optional_data_dir(parser)
+    if word == "set":
+        add_engine_arguments(parser)
+    else:
+        add_optional_data_dir(parser)
     parser.set_defaults(word=word)
 
 
@@ -148,11 +156,17 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: The file is invalid, the engine does not respond, or the change is rejected.
     """
+    args.connect = getattr(args, "connect", "")
+    if args.connect and args.word not in (None, "set"):
+        raise CommandError(
+            f"'fleet {args.word}' does not accept --connect. Run it on the engine's host",
+            exit_code=2,
+        )
     if args.word == "alias":
         add_service_alias(args.file or "", args.name or "", args.config, args.run_dir)
         return 0
-    paths = find_instance(args.run_dir)
     if args.word == "call":
+        paths = find_instance(args.run_dir)
         if not args.file or not args.name:
             raise CommandError(
                 "a caller and a callee are required. Example: fleet call front reports", exit_code=2
@@ -160,6 +174,7 @@ def run(args: argparse.Namespace) -> int:
         run_engine_request(lambda: _add_call(OperatorClient(paths), args.file, args.name))
         return 0
     if args.word == "ignore":
+        paths = find_instance(args.run_dir)
         if not args.file or args.name:
             raise CommandError(
                 "exactly one name is required. Example: fleet ignore kube-proxy", exit_code=2
@@ -167,26 +182,30 @@ def run(args: argparse.Namespace) -> int:
         add_ignored_service(paths, args.file)
         print(f"{args.file} is now ignored and will not be reported as an unknown service")
         return 0
+    where = select_engine(args)
     if args.word is None:
-        run_engine_request(lambda: _show(OperatorClient(paths)))
+        run_engine_request(lambda: _show(OperatorClient(where)))
         return 0
     if args.file is None or args.name:
         raise CommandError(
             "exactly one settings file is required. Example: fleet set prod.toml", exit_code=2
         )
-    _set_fleet(Path(args.file), paths)
+    _set_fleet(Path(args.file), where)
     return 0
 
 
-def _set_fleet(file: Path, paths: DataPaths) -> None:
+def _set_fleet(file: Path, where: DataPaths | RemoteEngine) -> None:
     try:
         settings, manifest, _ = read_settings(file)
     except Malformed as error:
         raise CommandError(str(error)) from None
     wanted = with_bindings(manifest, settings)
-    run_engine_request(
-        lambda: _apply_settings(OperatorClient(paths), paths, file, wanted, settings)
-    )
+    if isinstance(where, RemoteEngine):
+        run_engine_request(lambda: _apply_remotely(OperatorClient(where), file, wanted, settings))
+    else:
+        run_engine_request(
+            lambda: _apply_settings(OperatorClient(where), where, file, wanted, settings)
+        )
 
 
 def add_service_alias(
@@ -394,21 +413,51 @@ def _with_previous_modes(wanted: Manifest, before: Manifest) -> Manifest:
     return msgspec.structs.replace(wanted, service=services)
 
 
+def _merged(wanted: Manifest, before: Manifest) -> Manifest:
+    """Return ``wanted`` with the modes and services of ``before`` that no settings file defines."""
+    wanted = merge_remote_services(_with_previous_modes(wanted, before), before)
+    return merge_discovered_services(wanted, before)
+
+
+async def _apply_remotely(
+    asking: OperatorClient, file: Path, wanted: Manifest, settings: EngineSettings
+) -> None:
+    """Record the service list in the ledger of an engine that already has these settings."""
+    before = await fetch_config_status(asking)
+    if not before.settings_digest:
+        print(
+            f"warning: the engine does not report its settings, and {file} is not copied to it. "
+            "No fixes run on a service whose resource differs there",
+            file=sys.stderr,
+        )
+    elif before.settings_digest != settings_digest(settings):
+        raise CommandError(
+            f"the resources, actions or discovery in {file} differ from the engine's settings. "
+            "Deploy this file first, or run the command on the engine's host"
+        )
+    wanted = _merged(wanted, before.fleet)
+    changes = list(differences(before.fleet, wanted))
+    _print_line("\n".join(changes) or NO_CHANGES)
+    if changes:
+        ordered = await submit_and_wait(asking, fleet_change(before, wanted), TIMEOUT_S)
+        after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+        print(f"in effect from epoch {after.epoch}")
+
+
 async def _apply_settings(
     asking: OperatorClient, paths: DataPaths, file: Path, wanted: Manifest, settings: EngineSettings
 ) -> None:
     from engine.cli.settings_reload import reload_settings  # Needs a local instance.
 
     before = await fetch_config_status(asking)
-    wanted = merge_remote_services(_with_previous_modes(wanted, before.fleet), before.fleet)
-    wanted = merge_discovered_services(wanted, before.fleet)
+    wanted = _merged(wanted, before.fleet)
     changes = list(differences(before.fleet, wanted))
     former = settings_of(paths)
     if changes:
         print("\n".join(changes), flush=True)
         await _apply_fleet(asking, paths, toml_text(file), before, wanted, _print_line)
     taken = list(reload_settings(paths, file, former, settings))
-    for line in taken if taken or changes else ["no changes: these services are already monitored"]:
+    for line in taken if taken or changes else [NO_CHANGES]:
         print(line)
 
 

@@ -29,7 +29,7 @@ PORTABLE_COMMANDS = frozenset(
     {
         *("ask", "console", "doctor", "freeze", "incident", "models", "operator", "pause"),
         *("policy", "report", "resume", "runbook", "thaw", "trust", "verify", "window"),
-        "access",
+        *("access", "fleet"),
     }
 )
 """Client commands that also work on macOS and Windows, by their released names. All others need Linux."""

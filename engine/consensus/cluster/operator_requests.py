@@ -221,6 +221,8 @@ class ClusterConfigStatus(msgspec.Struct, frozen=True):
     """The public key of each node that can execute actions."""
     devices: dict[AuthorId, EnrolledDevice] = {}
     clients: dict[AuthorId, ApiClient] = {}
+    settings_digest: str = ""
+    """The digest of the services in the engine's settings file. Empty if it is unknown."""
 
 
 class PolicyStatus(msgspec.Struct, frozen=True):

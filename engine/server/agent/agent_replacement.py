@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 import structlog
 
+from engine.config.settings_digest import stored_settings_digest
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.agent_generations import (
     MAX_GENERATIONS,
@@ -270,7 +271,8 @@ class AgentReplacementManager:
                 why = self._relay(submission, wish.submission)
                 return format_refusal(why) if why else "{}"
             case ClusterStatusRequest():
-                return self._fates.standing(wish.command, self.older())
+                digest = stored_settings_digest(self._paths)
+                return self._fates.standing(wish.command, self.older(), digest)
             case ChangeStatusRequest() | DescribeChangeRequest():
                 return self.answer_change(wish, self._clock.unix_ms())
             case IncidentStatusRequest():

@@ -51,7 +51,9 @@ class CommandOutcomeTracker:
         """Return the outcome of ``command``, or None if it is not among the ledger's recent commands."""
         return self._fates.get(command)
 
-    def standing(self, command: CommandId, older: Sequence[AgentId]) -> str:
+    def standing(
+        self, command: CommandId, older: Sequence[AgentId], settings_digest: str = ""
+    ) -> str:
         """Return the effective configuration and the outcome of ``command``, as JSON."""
         council, epochs = self._replay.council, self._replay.epochs
         fate = self._fates.get(command)
@@ -87,6 +89,7 @@ class CommandOutcomeTracker:
                 for name, key in amendments.devices.items()
             },
             clients=amendments.clients,
+            settings_digest=settings_digest,
             node_keys={
                 name: it.public_key
                 for name, it in amendments.posts.items()
