@@ -41,15 +41,25 @@ release = "orders:1"
 AGENTS = tuple(str(agent) for agent, _ in agent_roster(5))
 BUSES = ("bus-1", "bus-2", "bus-3")
 CLIENTS, SERVERS, DOOR = 4222, 6222, 4230
+GROUP_ID = 10_000
+
+
+def _user_id(name: str) -> int:
+    return 10_001 + ("engine", "actuator", *AGENTS, "bus").index("bus" if name in BUSES else name)
 
 
 class Machines:
     """All processes of one swarm."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, *, has_users: bool = False) -> None:
+        """With ``has_users``, which needs root, the users and modes are those of a deployment."""
         self.folder = folder
+        self._has_users = has_users
         self.shared = folder / "run"
         self.shared.mkdir()
+        if has_users:
+            self.shared.chmod(0o755)
+            os.chown(self.shared, _user_id("engine"), GROUP_ID)
         (folder / "fleet.toml").write_text(FLEET)
         (folder / "swarm.toml").write_text('fleet = "fleet.toml"\n')
         # Use only the files that the container image contains.
@@ -76,10 +86,16 @@ class Machines:
             self._start(name)
 
     def _start(self, name: str) -> None:
+        variables = environment(self.folder / "state") | {"IC_BUS": ",".join(self.servers)}
+        if self._has_users:
+            os.chown(home := self.private(name), _user_id(name), GROUP_ID)
+            variables |= {"HOME": str(home), "XDG_STATE_HOME": str(home / "state")}
         with (self.folder / f"{name}.log").open("ab") as log:
             self._processes[name] = subprocess.Popen(
                 [sys.executable, str(self._image / "main.py"), *self._words(name)],
-                env=environment(self.folder / "state") | {"IC_BUS": ",".join(self.servers)},
+                env=variables,
+                user=_user_id(name) if self._has_users else None,
+                group=GROUP_ID if self._has_users else None,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
