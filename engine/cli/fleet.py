@@ -182,7 +182,9 @@ def run(args: argparse.Namespace) -> int:
         add_ignored_service(paths, args.file)
         print(f"{args.file} is now ignored and will not be reported as an unknown service")
         return 0
-    where = select_engine(args)
+    # A change that was meant for a stopped local instance must not go to a saved remote one.
+    is_local = args.word == "set" and not args.connect
+    where = find_instance(args.run_dir) if is_local else select_engine(args)
     if args.word is None:
         run_engine_request(lambda: _show(OperatorClient(where)))
         return 0

@@ -93,6 +93,7 @@ from engine.server.changes.change_views import ChangeViews
 from engine.server.data_dir.housekeeping import Housekeeping
 from engine.server.delivery.check_socket import has_machine_checks
 from engine.server.delivery.evidence_intake import EvidenceIntake
+from engine.server.delivery.socket_relay import mirror_sockets
 from engine.server.diagnostics.instance_comparer import InstanceComparer
 from engine.server.diagnostics.live_diagnostics import LiveDiagnostics
 from engine.server.nodes.absences import unexplained
@@ -355,6 +356,8 @@ class Engine:
             ):
                 tasks.create_task(self._follower.run())
                 tasks.create_task(self._writes.run())
+                actuator_key = self._council.genesis.actuator
+                tasks.create_task(mirror_sockets(self._paths, self._bus, "engine", actuator_key))
                 tasks.create_task(self._watch_fleet())
                 if self._settings is None:  # Only the demo has an SLO probe.
                     tasks.create_task(self._watch_probe())

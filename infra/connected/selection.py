@@ -55,7 +55,9 @@ def select_environment(
     elif chosen is None and default is not None and default.exists():
         chosen = _selection_in(default)
     if chosen is None:
-        raise Malformed(f"the account is not set. Run {COMMAND} connect --aws, or add --config FILE")
+        raise Malformed(
+            f"the account is not set. Run {COMMAND} connect --aws, or add --config FILE"
+        )
     for known in (listed, before if store.good() else None):
         if (
             known

@@ -49,7 +49,7 @@ DEPLOYS = {
         "PutObject",
     },
     "secretsmanager": {"GetSecretValue"},
-"sns": {"ListSubscriptionsByTopic"},
+    "sns": {"ListSubscriptionsByTopic"},
 }
 """Permissions by service, excluding those for encryption keys and the CDK's own roles."""
 

@@ -29,6 +29,7 @@ from engine.platforms.base_binding import OrchestratorBinding
 from engine.remediation.resources.bindings import on_aws, on_this_machine
 from engine.server.delivery.change_socket import follow_changes, records_changes
 from engine.server.delivery.check_socket import follow_checks, has_checks
+from engine.server.telemetry.ingest_token import ingest_token
 from engine.server.telemetry.log_sources import LogSources
 from engine.telemetry.adapters.api_request import ApiHandler
 from engine.telemetry.adapters.health_checks import HealthChecker
@@ -51,7 +52,7 @@ from engine.telemetry.promql.releases import ImageRelease
 from engine.telemetry.provenance import DirectSenders
 from engine.telemetry.records import Batch, LogRecord, MetricPoint, Record, TraceSpan
 from engine.telemetry.samples import ChecksObservation, Observation, StatusObservation
-from engine.telemetry.sender_token import agent_token, sender_token
+from engine.telemetry.sender_token import agent_token
 from engine.telemetry.served_services import ServedServices
 from engine.telemetry.shedding import Budget
 from engine.telemetry.source_register import SourceRegister
@@ -291,7 +292,7 @@ class LiveTelemetrySources:
 
         doors = self._settings.doors
         assert doors is not None
-        token = sender_token(self._paths, doors.token_file, doors.token_variable)
+        token = await ingest_token(self._paths, self._settings)
         names = self._fleet_names
         shared = self._paths.apart is None
         async with AsyncExitStack() as doors_open, asyncio.TaskGroup() as tasks:
