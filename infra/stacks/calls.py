@@ -26,6 +26,8 @@ class AwsResourceScope(StrEnum):
     EVENT_STREAM = "event stream"
     EVENT_BUS = "event bus"
     PEOPLE = "people"
+    SECRETS = "secrets"
+    """The references in ``[secrets]``, whose statements ``infra.secret_access`` writes."""
     OWN_METRICS = "own metrics"
     KNOWLEDGE_NAME = "name of the knowledge base"
     MANAGED_TASKS = "managed tasks"
@@ -112,6 +114,15 @@ CALLS = (
     AwsCallGroup(PUBLISHER, ("engine",), AwsResourceScope.EVENT_BUS, ("events:PutEvents",)),
     AwsCallGroup(METRICS, ("engine",), AwsResourceScope.OWN_METRICS, ("cloudwatch:PutMetricData",)),
     AwsCallGroup(METRICS, ("engine",), AwsResourceScope.STATE, ("dynamodb:PutItem",)),
+    AwsCallGroup(
+        "engine/notify/channels/sns.py", ("engine",), AwsResourceScope.PEOPLE, ("sns:Publish",)
+    ),
+    AwsCallGroup(
+        "engine/core/aws/secret_store.py",
+        (*OBSERVING_COMPONENTS, *ACTUATOR),
+        AwsResourceScope.SECRETS,
+        ("secretsmanager:GetSecretValue", "ssm:GetParameter"),
+    ),
     # The LLM worker runs in the engine's task.
     AwsCallGroup(
         KNOWLEDGE_BASE, ("engine",), AwsResourceScope.KNOWLEDGE_NAME, ("ssm:GetParameter",)
@@ -141,8 +152,6 @@ CALLS = (
 """All AWS calls, by the module that makes them."""
 
 INDIRECT_CALLS = (
-    # The operator's own notification command runs in the engine's task.
-    AwsCallGroup("", ("engine",), AwsResourceScope.PEOPLE, ("sns:Publish",)),
     # Auto Scaling checks that a caller who sets a launch template may launch its instances.
     AwsCallGroup("", ACTUATOR, AwsResourceScope.MANAGED_TEMPLATES, ("ec2:RunInstances",)),
     AwsCallGroup("", ACTUATOR, AwsResourceScope.FROM_TEMPLATES, ("ec2:RunInstances",)),

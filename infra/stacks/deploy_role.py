@@ -9,16 +9,32 @@ import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
+from engine.integrations.aws.rights import read_policy
 from infra.environments import DataRemovalPolicy
 from infra.stacks.account_wide import GITHUB
 from infra.stacks.calls import HARNESS_ACTIONS, AwsResourceScope
 from infra.stacks.context import StackContext, suppress_rule
-from infra.stacks.resource_scopes import resource_scopes_for
+from infra.stacks.resource_scopes import DISCOVERY_REASON, resource_scopes_for
 
 __all__ = ["build_deploy_role", "oidc_subjects"]
 
 BOOTSTRAP_PREFIX = "cdk-hnb659fds"
 """The name prefix of all CDK bootstrap resources."""
+_PLANNING_READS = (
+    "autoscaling:DescribeAutoScalingGroups",
+    "ec2:DescribeAvailabilityZones",
+    "ec2:DescribeLaunchTemplateVersions",
+    "ec2:DescribeRouteTables",
+    "ec2:DescribeSubnets",
+    "ec2:DescribeVpcAttribute",
+    "ecs:DescribeServices",
+    "ecs:DescribeTaskDefinition",
+    "iam:GetInstanceProfile",
+    "kms:DescribeKey",
+    "secretsmanager:DescribeSecret",
+    "ssm:DescribeParameters",
+)
+"""What ``infra.connected`` reads besides discovery."""
 
 
 def build_deploy_role(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:
@@ -52,8 +68,25 @@ def build_deploy_role(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> No
     )
     for finding, why in _suppression_reasons(part).items():
         suppress_rule(role, f"AwsSolutions-IAM5[{finding}]", why)
+    role.add_managed_policy(_planning_policy(part, stack))
     cdk.CfnOutput(stack, "DeployRoleArn", value=role.role_arn)
     _add_plan_role(part, stack, provider)
+
+
+def _planning_policy(part: StackContext, stack: cdk.Stack) -> iam.ManagedPolicy:
+    """Create the policy for reading what the settings name.
+
+    The plan role does not get it, because the variables of tasks and functions can hold secrets.
+    """
+    reads = [{"Effect": "Allow", "Action": list(_PLANNING_READS), "Resource": ["*"]}]
+    if part.environment.facts.grants.reads_account:
+        reads += read_policy()["Statement"]
+    policy = iam.ManagedPolicy(
+        stack, "Planning", statements=list(map(iam.PolicyStatement.from_json, reads))
+    )
+    for arn in sorted({arn for it in reads for arn in it["Resource"]}):
+        suppress_rule(policy, f"AwsSolutions-IAM5[Resource::{arn}]", DISCOVERY_REASON)
+    return policy
 
 
 def _add_plan_role(part: StackContext, stack: cdk.Stack, provider: str) -> None:

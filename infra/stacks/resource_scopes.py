@@ -4,14 +4,24 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from engine.core.aws.metrics_publisher import NAMESPACE
+from engine.integrations.aws.model import MANAGED_TAG
 from infra.llm_access import required_model_access
 from infra.names import ResourceNames
 from infra.stacks.calls import AwsResourceScope
 
-__all__ = ["MANAGED_TAG", "IamResourceScope", "resource_scopes_for"]
+__all__ = ["DISCOVERY_REASON", "MANAGED_TAG", "IamResourceScope", "resource_scopes_for"]
 
-MANAGED_TAG = "incident-commander:managed"
-"""The actuator may act only on resources that have this tag, with the environment's name as its value."""
+DISCOVERY_REASON = "Read-only access to resources that discovery has yet to find"
+_NOT_IN_SINGLE_TASK = frozenset(
+    {
+        AwsResourceScope.ALARM_QUEUE,
+        AwsResourceScope.DOCUMENTS,
+        AwsResourceScope.EVENT_BUS,
+        AwsResourceScope.EVENT_STREAM,
+        AwsResourceScope.KNOWLEDGE_NAME,
+        AwsResourceScope.LEDGER,
+    }
+)
 
 
 class IamResourceScope(NamedTuple):
@@ -27,12 +37,14 @@ def resource_scopes_for(
     names: ResourceNames, part: str
 ) -> dict[AwsResourceScope, IamResourceScope]:
     """Return the ARNs and IAM conditions that the given component gets for each kind of resource."""
-    return {
-        **_environment_scopes(names, part),
-        **_read_scopes(names),
-        **_managed_scopes(names),
-        **_bedrock_scopes(names),
-    }
+    grants = names.environment.facts.grants
+    found = _environment_scopes(names, part) | _bedrock_scopes(names)
+    if grants.has_handwritten_resources:
+        found |= _read_scopes(names) | ({} if grants.is_read_only else _managed_scopes(names))
+    else:
+        del found[AwsResourceScope.ALARM_QUEUE]
+    is_small = names.environment.is_single_task
+    return {key: it for key, it in found.items() if not (is_small and key in _NOT_IN_SINGLE_TASK)}
 
 
 def _environment_scopes(
@@ -70,10 +82,6 @@ def _environment_scopes(
             "Metrics do not support resource-level permissions; the condition limits the namespace",
             {"StringEquals": {"cloudwatch:namespace": NAMESPACE}},
         ),
-        AwsResourceScope.DOCUMENTS: IamResourceScope(
-            [names.arn("ssm", f"document/{names.of('*')}")],
-            "The names of this environment's documents start with its prefix",
-        ),
     }
 
 
@@ -83,8 +91,7 @@ def _read_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScop
     return {
         AwsResourceScope.ANYTHING: IamResourceScope(
             ["*"],
-            "These reads do not support resource-level permissions (service "
-            "authorization reference)",
+            "These reads list resources, or read alarms and metrics of any name",
         ),
         AwsResourceScope.TASKS: IamResourceScope([names.arn("ecs", "task/*")], why),
         AwsResourceScope.FUNCTIONS: IamResourceScope([names.arn("lambda", "function:*")], why),
@@ -113,6 +120,10 @@ def _managed_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceS
                 (AwsResourceScope.MANAGED_TEMPLATES, "ec2", "launch-template/*"),
             )
         },
+        AwsResourceScope.DOCUMENTS: IamResourceScope(
+            [names.arn("ssm", f"document/{names.of('*')}")],
+            "The names of this environment's documents start with its prefix",
+        ),
         AwsResourceScope.FROM_TEMPLATES: IamResourceScope(
             [
                 *(names.arn("ec2", f"{thing}/*") for thing in described),

@@ -5,20 +5,33 @@ here, without exports between stacks. Each component's permissions are derived f
 it makes (``infra.stacks.calls``).
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
+from engine.integrations.aws.operations import Json
 from engine.integrations.aws.rights import read_policy
 from infra.names import ResourceNames
 from infra.stacks.calls import CALLS, INDIRECT_CALLS
 from infra.stacks.context import StackContext, suppress_rule
-from infra.stacks.resource_scopes import MANAGED_TAG, resource_scopes_for
+from infra.stacks.resource_scopes import DISCOVERY_REASON, MANAGED_TAG, resource_scopes_for
 
 __all__ = ["MANAGED_TAG", "ROLES", "IamRoleSpec", "build_roles"]
+
+_WILDCARD_REASONS = {
+    "ec2:CreateTags": "The condition allows tags only on what a launch creates",
+    "ec2:RunInstances": "The condition allows only the launch template of a monitored group",
+    "ecs:RegisterTaskDefinition": "ECS numbers the revisions of a monitored service's task definition",
+    "ecs:StopTask": "ECS generates the IDs of the tasks in a monitored service's cluster",
+    "iam:PassRole": "CloudFormation generates the names of the sample service's roles",
+    "kms:Decrypt": "The condition allows a key only through SNS, and only for the topic for pages",
+    "lambda:UpdateEventSourceMapping": "The condition allows only the mappings of monitored functions",
+    "ssm:SendCommand": "The settings name the document, which AWS or another account may own",
+}
+"""By action, why its resource has a wildcard. cdk-nag rejects a wildcard of any other action."""
 
 
 @dataclass(frozen=True)
@@ -75,25 +88,58 @@ def _execution_role(names: ResourceNames) -> IamRoleSpec:
 def _role_from_calls(names: ResourceNames, part: str) -> IamRoleSpec:
     """Return a component's role, with the permissions that its AWS calls need."""
     may: list[iam.PolicyStatement] = []
-    accepted: dict[str, str] = {}
+    accepted: list[tuple[str, str]] = []
     places = resource_scopes_for(names, part)
     grants = names.environment.facts.grants
     parts = {"engine", "agent", "actuator"} if names.environment.is_single_task else {part}
-    statements = [it for name in sorted(parts) for it in grants.statements.get(name, ())]
+    for name in sorted(parts):
+        may += map(iam.PolicyStatement.from_json, grants.statements.get(name, ()))
+        accepted += _wildcard_reasons(grants.statements.get(name, ()))
     if grants.reads_account and parts != {"engine"}:
-        statements += read_policy()["Statement"]
-    for statement in statements:
-        may.append(iam.PolicyStatement.from_json(statement))
-        accepted |= {
-            f"Resource::{it}": "Read-only access to resources that discovery has yet to find"
-            for it in statement["Resource"]
-            if "*" in it
-        }
+        for statement in read_policy()["Statement"]:
+            may.append(iam.PolicyStatement.from_json(statement))
+            accepted += ((it, DISCOVERY_REASON) for it in statement["Resource"])
     for calls in (*CALLS, *INDIRECT_CALLS):
         if not parts.isdisjoint(calls.by) and (place := places.get(calls.on)) is not None:
             may.append(_allow(*calls.actions, on=place.resources, when=place.when))
-            accepted |= {f"Resource::{it}": place.why for it in place.resources if "*" in it}
-    return IamRoleSpec(part, "ecs-tasks", tuple(may), accepted)
+            accepted += ((it, place.why) for it in place.resources)
+    return IamRoleSpec(part, "ecs-tasks", tuple(may), _findings(accepted))
+
+
+def _wildcard_reasons(statements: Iterable[Json]) -> list[tuple[str, str]]:
+    return [
+        (arn, _WILDCARD_REASONS[action])
+        for it in statements
+        for action in it["Action"]
+        if action in _WILDCARD_REASONS
+        for arn in it["Resource"]
+    ]
+
+
+def _findings(reasons: Iterable[tuple[str, str]]) -> dict[str, str]:
+    """Return the cdk-nag finding of each ARN with a wildcard, with all reasons for it."""
+    found: dict[str, list[str]] = {}
+    for arn, why in dict.fromkeys(reasons):
+        if "*" in arn:
+            found.setdefault(f"Resource::{arn}", []).append(why)
+    return {finding: ". ".join(it) for finding, it in found.items()}
+
+
+def _fix_policies(part: StackContext, stack: cdk.Stack, component: str) -> list[iam.IManagedPolicy]:
+    """Create the policies for fixes if the component runs them. Inline policies would be too small."""
+    grants, found = part.environment.facts.grants, list[iam.IManagedPolicy]()
+    if grants.is_read_only or component != (
+        "engine" if part.environment.is_single_task else "actuator"
+    ):
+        return found
+    for number, it in enumerate(grants.fix_policies, 1):
+        policy = iam.ManagedPolicy(
+            stack, f"Fixes{number}", document=iam.PolicyDocument.from_json(it)
+        )
+        for finding, why in _findings(_wildcard_reasons(it["Statement"])).items():
+            suppress_rule(policy, f"AwsSolutions-IAM5[{finding}]", why)
+        found.append(policy)
+    return found
 
 
 def _engine_role(names: ResourceNames) -> IamRoleSpec:
@@ -131,6 +177,7 @@ def build_roles(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:
                 # deputy).
                 conditions={"StringEquals": {"aws:SourceAccount": part.environment.account}},
             ),
+            managed_policies=_fix_policies(part, stack, role_of.part),
             inline_policies={
                 **(
                     {"work": iam.PolicyDocument(statements=list(role_of.may))}

@@ -12,7 +12,7 @@ from typing import Any
 import botocore.session
 from botocore import xform_name
 
-from infra.stacks.calls import CALLS, AwsCallGroup
+from infra.stacks.calls import CALLS, AwsCallGroup, AwsResourceScope
 from tests.deploy.client_calls import actions_of_role, needed_actions
 
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -76,9 +76,12 @@ def callers() -> dict[str, frozenset[str]]:
     found = {}
     for path in sorted((REPOSITORY / "engine").rglob("*.py")):
         name, text = str(path.relative_to(REPOSITORY)), path.read_text()
-        if name.startswith("engine/cli/") or name == "engine/server/engine.py":
+        if name.startswith("engine/cli/") or name in (
+            "engine/server/engine.py",
+            "engine/integrations/aws/dependent_rights.py",
+        ):
             continue
-        if "engine.core.aws" in text or "boto3" in text:
+        if "engine.core.aws.clients" in text or "boto3" in text:
             found[name] = calls_in(path)
     return {name: called for name, called in found.items() if called}
 
@@ -117,7 +120,7 @@ def test_the_table_has_every_call_and_no_other() -> None:
 def rows() -> Iterator[tuple[str, AwsCallGroup]]:
     for calls in CALLS:
         for part in calls.by:
-            if part != "operator":
+            if part != "operator" and calls.on is not AwsResourceScope.SECRETS:
                 yield part, calls
 
 

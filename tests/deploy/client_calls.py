@@ -16,7 +16,14 @@ from botocore import xform_name
 __all__ = ["actions_of_role", "needed_actions", "operations_called"]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-SOURCES = ("infra/deploy", "infra/cli", "infra/target.py")
+SOURCES = (
+    "infra/deploy",
+    "infra/cli",
+    "infra/target.py",
+    "infra/connected",
+    "infra/secret_access.py",
+    "engine/integrations/aws/dependent_rights.py",
+)
 NAMED_OTHERWISE = {
     "lambda:Invoke": "lambda:InvokeFunction",
     "s3:DeleteObjects": "s3:DeleteObjectVersion",
@@ -66,14 +73,18 @@ def needed_actions(sources: Sequence[str] = SOURCES) -> set[str]:
 
 
 def actions_of_role(templates: list[dict[str, Any]], role_name: str) -> set[str]:
-    """Return the actions that the inline policies of the role ``role_name`` allow."""
+    """Return the actions that the policies of the role ``role_name`` allow."""
     found: set[str] = set()
     for template in templates:
         for resource in template.get("Resources", {}).values():
             properties = resource.get("Properties", {})
             if properties.get("RoleName") != role_name:
                 continue
-            for policy in properties.get("Policies", ()):
+            managed = (
+                template["Resources"][it["Ref"]]["Properties"]
+                for it in properties.get("ManagedPolicyArns", ())
+            )
+            for policy in (*properties.get("Policies", ()), *managed):
                 for statement in policy["PolicyDocument"]["Statement"]:
                     named = statement["Action"]
                     found |= {named} if isinstance(named, str) else set(named)
@@ -96,8 +107,7 @@ def _clients(tree: ast.AST) -> set[str]:
         node.args[0].value
         for node in ast.walk(tree)
         if isinstance(node, ast.Call)
-        and isinstance(node.func, ast.Attribute)
-        and node.func.attr == "client"
+        and ast.unparse(node.func).rpartition(".")[2] == "client"
         and node.args
         and isinstance(node.args[0], ast.Constant)
         and isinstance(node.args[0].value, str)

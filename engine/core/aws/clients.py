@@ -5,6 +5,7 @@ The standard environment variables set the region and endpoint. Clients retry on
 each caller has its own ``CircuitBreaker`` and decides what must be retried.
 """
 
+import sys
 from typing import Any
 
 import boto3
@@ -16,6 +17,12 @@ READ_TIMEOUT_S = 10
 """Longer than any call that we make, including a long poll of a queue (5 s)."""
 AWS_ERRORS = (BotoCoreError, ClientError)
 """The exceptions that a call raises when AWS rejects it or does not respond."""
+_PROCESSES = {
+    **{it: it for it in ("engine", "agent", "actuator", "notifier", "llm")},
+    **dict.fromkeys(("connect", "deploy", "doctor", "inspect"), "operator"),
+    "teller": "notifier",
+    "scribe": "llm",
+}
 
 Client = Any
 """boto3 creates its client classes at run time, so there is no static type."""
@@ -42,8 +49,13 @@ def client_config(read_timeout_s: int = READ_TIMEOUT_S, attempts: int = 2) -> Co
         connect_timeout=CONNECT_TIMEOUT_S,
         read_timeout=read_timeout_s,
         retries={"mode": "standard", "total_max_attempts": attempts},
-        user_agent_extra="incident-commander",
+        user_agent_extra=f"incident-commander process/{_process_name()}",
     )
+
+
+def _process_name() -> str:
+    """Return the name by which CloudTrail tells apart the processes that share a role."""
+    return next((_PROCESSES[it] for it in sys.argv[1:] if it in _PROCESSES), "other")
 
 
 def region_of(profile: str = "") -> str:

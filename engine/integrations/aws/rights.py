@@ -1,7 +1,7 @@
 """The IAM policies for reading a region and for fixing its resources. No I/O."""
 
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from engine.integrations.aws.binding import AwsResource
 from engine.integrations.aws.model import Kind, Resource
@@ -36,7 +36,7 @@ def read_policy() -> Json:
 def fix_policies(resources: Sequence[Resource]) -> list[Json]:
     """Return the policy for fixes, in as many parts as IAM's limit on the size requires."""
     policy, half = fix_policy(resources), len(resources) // 2
-    if half and len(json.dumps(policy, separators=(",", ":"))) > MAX_POLICY_CHARS:
+    if half and policy_chars(policy["Statement"]) > MAX_POLICY_CHARS:
         return fix_policies(resources[:half]) + fix_policies(resources[half:])
     return [policy] if policy["Statement"] else []
 
@@ -57,10 +57,48 @@ def fix_policy(resources: Iterable[Resource]) -> Json:
     if mapped:
         own = {"ArnLike": {"lambda:FunctionArn": sorted(mapped)}}
         statements.append({**_allow(["lambda:UpdateEventSourceMapping"], ["*"]), "Condition": own})
-    if roles:
-        to_ecs = {"StringEquals": {"iam:PassedToService": "ecs-tasks.amazonaws.com"}}
-        statements.append({**_allow(["iam:PassRole"], roles), "Condition": to_ecs})
-    return _policy(statements)
+    return _policy([*statements, *pass_role_statements(roles, "ecs-tasks")])
+
+
+def pass_role_statements(roles: Collection[str], service: str) -> list[Json]:
+    """Return the right to pass ``roles`` to only one service, such as ``ec2``."""
+    only = {"StringEquals": {"iam:PassedToService": f"{service}.amazonaws.com"}}
+    return [{**_allow(["iam:PassRole"], roles), "Condition": only}] if roles else []
+
+
+def launch_statements(template_arn: str) -> list[Json]:
+    """Return the rights that Auto Scaling demands of a caller who sets this launch template."""
+    own = template_arn.rpartition(":")[0]
+    shared = f"{own.rpartition(':')[0]}:"  # Images and snapshots have no account.
+    uses = {"ArnEquals": {"ec2:LaunchTemplate": template_arn}}
+    # The group chooses the subnet, so only the image and the snapshots can be tied to the template.
+    named = {**uses, "Bool": {"ec2:IsLaunchTemplateResource": "true"}}
+    at_launch = {"StringEquals": {"ec2:CreateAction": "RunInstances"}}
+    return [
+        {**_allow(["ec2:RunInstances"], [f"{own}:*/*"]), "Condition": uses},
+        {
+            **_allow(["ec2:RunInstances"], [f"{shared}:image/*", f"{shared}:snapshot/*"]),
+            "Condition": named,
+        },
+        {**_allow(["ec2:CreateTags"], [f"{own}:*/*"]), "Condition": at_launch},
+    ]
+
+
+def packed_policies(statements: Iterable[Json]) -> list[Json]:
+    """Return the distinct statements in policies that fit IAM's limit on the size."""
+    parts: list[list[Json]] = []
+    for it in {json.dumps(it): it for it in statements}.values():
+        room = (part for part in parts if policy_chars([*part, it]) <= MAX_POLICY_CHARS)
+        if (part := next(room, None)) is None:
+            parts.append([it])
+        else:
+            part.append(it)
+    return list(map(_policy, parts))
+
+
+def policy_chars(statements: Sequence[Json]) -> int:
+    """Return the size of a policy as IAM counts it."""
+    return len(json.dumps(_policy(statements), separators=(",", ":")))
 
 
 def _grants(resource: Resource) -> Iterator[tuple[str, str]]:
