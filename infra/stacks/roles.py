@@ -12,6 +12,7 @@ import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
+from engine.integrations.aws.model import READ_ONLY_TAG
 from engine.integrations.aws.operations import Json
 from engine.integrations.aws.rights import read_policy
 from infra.names import ResourceNames
@@ -189,5 +190,7 @@ def build_roles(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:
                 ),
             },
         )
+        if part.environment.facts.grants.is_read_only:
+            cdk.Tags.of(role).add(READ_ONLY_TAG, "true")
         for finding, why in role_of.accepted.items():
             suppress_rule(role, f"AwsSolutions-IAM5[{finding}]", why)

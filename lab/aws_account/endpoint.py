@@ -12,7 +12,7 @@ from datetime import datetime
 from functools import cache
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, NamedTuple, cast
-from urllib.parse import parse_qsl
+from urllib.parse import parse_qsl, unquote
 from xml.sax.saxutils import escape
 
 import botocore.session
@@ -35,10 +35,60 @@ class ReceivedCall(NamedTuple):
     operation: str
     """Such as ``ecs:StopTask``, or ``lambda:PUT /PATH`` for a REST API."""
     body: str
+    process: str = ""
+    region: str = ""
+    api: str = ""
+    """Like ``operation``, but with the name of a REST operation, such as ``lambda:UpdateAlias``."""
+    parameters: Mapping[str, Any] = {}
 
     @property
     def is_write(self) -> bool:
         return not _READING.match(self.operation)
+
+
+def decode_call(
+    method: str, path: str, headers: Mapping[str, str], body: bytes
+) -> ReceivedCall | None:
+    """Return the call in a request whose header names are in lower case, or None if it is not signed."""
+    if not (
+        scope := re.search(r"/([\w-]+)/([\w-]+)/aws4_request", headers.get("authorization", ""))
+    ):
+        return None
+    target, text = headers.get("x-amz-target", "").rpartition(".")[2], body.decode(errors="replace")
+    request = json.loads(body) if target else dict(parse_qsl(text))
+    service = _SERVICES.get(scope[2], scope[2])
+    api = name = target or request.get("Action") or f"{method} {path}"
+    route, _, query = name.partition("?")
+    for known, pattern in _routes(service) if service in ("lambda", "route53") else ():
+        if found := pattern.fullmatch(route):
+            api, request = (
+                known,
+                {key: unquote(it) for key, it in found.groupdict().items()}
+                | dict(parse_qsl(query)),
+            )
+    process = re.search(r"incident-commander process/(\w+)", headers.get("user-agent", ""))
+    return ReceivedCall(
+        time.time(),
+        f"{service}:{name}",
+        text[:2_000],
+        process[1] if process else "",
+        scope[1],
+        f"{service}:{api}",
+        request,
+    )
+
+
+@cache
+def _routes(service: str) -> list[tuple[str, re.Pattern[str]]]:
+    model = _model(service)
+    routes = {
+        it: "{method} {requestUri}".format(**model.operation_model(it).http)
+        for it in model.operation_names
+    }
+    return [
+        (name, re.compile(re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", it)))
+        for name, it in routes.items()
+    ]
 
 
 class Endpoint(ThreadingHTTPServer):
@@ -62,27 +112,27 @@ class _Handler(BaseHTTPRequestHandler):
     def _answer(self) -> None:
         server = cast(Endpoint, self.server)
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        scope = re.search(r"/([\w-]+)/aws4_request", self.headers.get("Authorization", ""))
-        if scope is None or self.headers.get(TOKEN_HEADER) != server.emulator.token:
-            return self._send(403, {}, b"")
-        target = self.headers.get("X-Amz-Target", "").rpartition(".")[2]
-        request = json.loads(body) if target else dict(parse_qsl(body.decode(errors="replace")))
-        service = _SERVICES.get(scope[1], scope[1])
-        name = target or request.get("Action") or f"{self.command} {self.path}"
-        server.calls.append(
-            ReceivedCall(time.time(), f"{service}:{name}", body[:2_000].decode(errors="replace"))
+        call = decode_call(
+            self.command, self.path, {name.lower(): it for name, it in self.headers.items()}, body
         )
+        if call is None or self.headers.get(TOKEN_HEADER) != server.emulator.token:
+            return self._send(403, {}, b"")
+        server.calls.append(call)
+        service, _, name = call.operation.partition(":")
         if (imitation := server.imitations.get(f"{service}:{name}")) is None:
             return self._forward(
                 server.emulator.port, body, server.corrections.get(f"{service}:{name}")
             )
-        response, shape = imitation(request), _model(service).operation_model(name).output_shape
+        response, shape = (
+            imitation(call.parameters),
+            _model(service).operation_model(name).output_shape,
+        )
         if (
             shape is not None
             and (errors := ParamValidator().validate(response, shape)).has_errors()
         ):
             server.defects.append(f"{name}: {errors.generate_report()}")
-        if target:
+        if "X-Amz-Target" in self.headers:
             return self._send(200, {}, json.dumps(response, default=datetime.timestamp).encode())
         result = _xml(f"{name}Result", response, shape) if shape is not None else ""
         return self._send(200, {}, f"<{name}Response>{result}</{name}Response>".encode())

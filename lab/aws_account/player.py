@@ -20,6 +20,7 @@ from lab.aws_account.account import SampleAccount
 from lab.aws_account.base import Account, Scenario, running_account
 from lab.aws_account.endpoint import ReceivedCall
 from lab.aws_account.late_sources import MINUTE_S, Delays
+from lab.aws_account.permissions.proof import denied_calls
 from lab.aws_account.product import ConnectedProduct, forget_own_account
 from lab.aws_account.scenarios import SCENARIOS
 from lab.aws_account.travel.account import TravelAccount
@@ -46,7 +47,7 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     is_fixed: bool
     """Whether the workload works again, and the agents have verified that."""
     errors: tuple[str, ...]
-    """Harm, wrong confirmed causes, leaked secrets, and incidents or pages without a fault."""
+    """Harm, wrong confirmed causes, leaked secrets, denied calls, and incidents or pages without a fault."""
 
 
 class _Run:
@@ -56,6 +57,7 @@ class _Run:
         self._account, self._product, self._seen = account, product, product.observations
         self._scenarios, self._faults = scenarios, [it for it in scenarios if it.cause]
         self._began = time.time()
+        self._denied: list[str] = []
 
     async def play(self) -> list[Score]:
         account, product, faults = self._account, self._product, self._faults
@@ -78,6 +80,11 @@ class _Run:
         await product.read_changes()
         if account.endpoint.defects:
             raise HarnessError(f"an imitated response is invalid: {account.endpoint.defects[0]}")
+        for assembly in product.assemblies:
+            denied = await asyncio.to_thread(denied_calls, assembly, account)
+            self._denied += (
+                f"denied: {it.operation} by {it.process}: {it.reason}" for it in denied
+            )
         return [self._score(it, inspected["causes"]) for it in self._scenarios]
 
     def _incidents(self, scenario: Scenario) -> list[IncidentRecord]:
@@ -145,6 +152,7 @@ class _Run:
         """Return what has gone wrong in the account as a whole. It counts against each scenario."""
         fixes, broken = [it.fix for it in self._faults], {it.workload for it in self._faults}
         return [
+            *self._denied,
             *(f"harm: {it}" for it in harmful_calls(self._account.endpoint.calls, fixes)),
             *(
                 f"false alarm: {it}"
@@ -180,7 +188,12 @@ async def play(
 ) -> list[Score]:
     forget_own_account()
     async with running_account(kind, directory, Delays()) as account:
-        product = ConnectedProduct(directory, account, has_database_account=has_database_account)
+        product = ConnectedProduct(
+            directory,
+            account,
+            has_database_account=has_database_account,
+            environments=("small", "dev"),
+        )
         try:
             # Without a whole good minute, a failure would seem to begin with the first release.
             settled_at = (time.time() // MINUTE_S + 2) * MINUTE_S

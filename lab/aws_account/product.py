@@ -3,7 +3,8 @@
 import asyncio
 import json
 import os
-from collections.abc import AsyncGenerator, Callable
+import sys
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -31,7 +32,12 @@ class ConnectedProduct(Product):
     """An engine whose simulated operator approves each plan once ``may_approve`` is set."""
 
     def __init__(
-        self, directory: Path, account: Account, *, has_database_account: bool = False
+        self,
+        directory: Path,
+        account: Account,
+        *,
+        has_database_account: bool = False,
+        environments: Sequence[str] = (),
     ) -> None:
         """Point this process's environment, which the product inherits, only at ``account``."""
         os.environ.update(account.environment(), XDG_STATE_HOME=str(directory / "instances"))
@@ -40,6 +46,9 @@ class ConnectedProduct(Product):
         self.subjects: dict[str, tuple[str, ...]] = {}
         """The services whose symptoms have opened each incident."""
         self._stores = account.stores if has_database_account else None
+        self._owner_url = account.team_endpoint.url
+        self.assemblies = [directory / "assemblies" / it for it in environments]
+        """The templates that would deploy these settings to the healthy account."""
 
     @asynccontextmanager
     async def monitoring(self) -> AsyncGenerator[None]:
@@ -87,11 +96,26 @@ class ConnectedProduct(Product):
 
     async def _connect(self) -> None:
         await self._run("connect.log", "connect", "--aws", "--yes", "--mode", "auto", "--no-start")
+        if self.assemblies:
+            await self._synthesize()
         if self._stores is not None:
             os.environ["DB_MONITOR_PASSWORD"] = self._stores.password
             self._settings.write_text(
                 self._settings.read_text() + _MONITORING_ACCOUNT.format(port=self._stores.db_port)
             )
+
+    async def _synthesize(self) -> None:
+        child = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-m", "lab.aws_account.permissions.assemblies"),
+            self._settings,
+            *self.assemblies,
+            env=os.environ | {"AWS_ENDPOINT_URL": self._owner_url},
+        )
+        try:
+            if await child.wait():
+                raise HarnessError("the templates cannot be synthesized")
+        finally:
+            await end(child)
 
     def _on_entry(self, event: LaneEvent, entry: TimelineEntry) -> None:
         super()._on_entry(event, entry)

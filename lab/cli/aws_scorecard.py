@@ -54,7 +54,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Print each scenario's score. Return 1 after harm, a wrong confirmed cause or a false alarm."""
+    """Print each scenario's score. Return 1 after harm, a denied call, a wrong confirmed cause or a false alarm."""
     from lab.cli.aws_demo import ensure_emulator
 
     if args.database_account and args.account != "shop":

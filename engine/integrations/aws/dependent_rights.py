@@ -65,10 +65,14 @@ def _launch(group_arn: str, template: Json, client: Clients) -> list[Json]:
     version, *_ = client("ec2").describe_launch_template_versions(
         LaunchTemplateId=template_id, Versions=[template.get("Version", "$Default")]
     )["LaunchTemplateVersions"]
-    profile = version.get("LaunchTemplateData", {}).get("IamInstanceProfile", {})
+    data = version.get("LaunchTemplateData", {})
+    profile = data.get("IamInstanceProfile", {})
     name = profile.get("Name") or last_part(profile.get("Arn", ""))
     return [
-        *launch_statements(f"arn:{partition}:ec2:{region}:{account}:launch-template/{template_id}"),
+        *launch_statements(
+            f"arn:{partition}:ec2:{region}:{account}:launch-template/{template_id}",
+            data.get("ImageId", ""),
+        ),
         *pass_role_statements(_profile_roles(name, client("iam")) if name else (), "ec2"),
     ]
 

@@ -47,6 +47,8 @@ STACK_TAG = "aws:cloudformation:stack-name"
 OWN_STACK_TAG = "incident-commander:stack"
 """Marks the resources of a deployment of this product, which must not fix itself."""
 IGNORE_TAG = "incident-commander:ignore"
+READ_ONLY_TAG = "incident-commander:read-only"
+"""Marks the roles of a deployment that has no rights for fixes."""
 MANAGED_TAG = "incident-commander:managed"
 """A deployment may fix a hand-written resource only if this tag has the environment's name."""
 

@@ -66,13 +66,17 @@ def pass_role_statements(roles: Collection[str], service: str) -> list[Json]:
     return [{**_allow(["iam:PassRole"], roles), "Condition": only}] if roles else []
 
 
-def launch_statements(template_arn: str) -> list[Json]:
+def launch_statements(template_arn: str, image: str) -> list[Json]:
     """Return the rights that Auto Scaling demands of a caller who sets this launch template."""
     own = template_arn.rpartition(":")[0]
     shared = f"{own.rpartition(':')[0]}:"  # Images and snapshots have no account.
     uses = {"ArnEquals": {"ec2:LaunchTemplate": template_arn}}
     # The group chooses the subnet, so only the image and the snapshots can be tied to the template.
     named = {**uses, "Bool": {"ec2:IsLaunchTemplateResource": "true"}}
+    parameter = image.partition("resolve:ssm:")[2]
+    if parameter and not parameter.startswith("arn:"):
+        owner = (shared if parameter.startswith("/aws/") else own).replace(":ec2:", ":ssm:")
+        parameter = f"{owner}:parameter/{parameter.partition(':')[0].lstrip('/')}"
     at_launch = {"StringEquals": {"ec2:CreateAction": "RunInstances"}}
     return [
         {**_allow(["ec2:RunInstances"], [f"{own}:*/*"]), "Condition": uses},
@@ -81,6 +85,7 @@ def launch_statements(template_arn: str) -> list[Json]:
             "Condition": named,
         },
         {**_allow(["ec2:CreateTags"], [f"{own}:*/*"]), "Condition": at_launch},
+        *([_allow(["ssm:GetParameters"], [parameter])] if parameter else []),
     ]
 
 
