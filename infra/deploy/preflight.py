@@ -192,6 +192,8 @@ def llm_settings_problem(environment: Environment, models: LlmConfig | None) -> 
 
 
 def _check_swarm_settings(ground: PreflightContext) -> PreflightResult:
+    if ground.environment.user_settings and not ground.environment.staged_settings:
+        return DeployCheckVerdict.NOT_CHECKED, "a rollback or a deletion needs no settings"
     objection = swarm_settings_problem(ground.environment)
     if objection:
         return (

@@ -24,7 +24,8 @@ WORKING = {
 
 
 async def test_each_missing_proof_lowers_its_verdict(tmp_path, monkeypatch):
-    monkeypatch.setattr(job, "START_S", 0)
+    for name in ("START_S", "NEXT_HEARTBEAT_S", "MIN_POLL_S"):
+        monkeypatch.setattr(job, name, 0)
     async with LocalAws(tmp_path) as emulator:
         clients = {it: emulator.client(it) for it in ("dynamodb", "sns", "ecs")}
         clients["dynamodb"].create_table(
@@ -44,16 +45,22 @@ async def test_each_missing_proof_lowers_its_verdict(tmp_path, monkeypatch):
             tmp_path,
         )
 
-        def verdicts(build="new", age_s=0, **changes):
-            item = {
-                "key": {"S": "heartbeat/engine"},
-                "at_ms": {"N": str(round(1_000 * (time.time() - age_s)))},
-                "build": {"S": build},
-                "report": {
-                    "S": msgspec.json.encode(DeploymentReport(**WORKING | changes)).decode()
-                },
-            }
-            clients["dynamodb"].put_item(TableName="ic-local-state", Item=item)
+        heartbeat = {}
+
+        def beat(**_):
+            if heartbeat:
+                item = heartbeat | {
+                    "key": {"S": "heartbeat/engine"},
+                    "at_ms": {"N": str(time.time_ns())},
+                }
+                clients["dynamodb"].put_item(TableName="ic-local-state", Item=item)
+
+        clients["dynamodb"].meta.events.register("provide-client-params.dynamodb.GetItem", beat)
+
+        def verdicts(build="new", **changes):
+            report = msgspec.json.encode(DeploymentReport(**WORKING | changes)).decode()
+            heartbeat.clear()
+            heartbeat.update({"build": {"S": build}, "report": {"S": report}} if build else {})
             return " ".join(it.verdict for it in run_checks(context, job.job_checks()))
 
         assert verdicts() == "ok degraded ok"
@@ -61,7 +68,7 @@ async def test_each_missing_proof_lowers_its_verdict(tmp_path, monkeypatch):
             TopicArn=topic, Protocol="sqs", Endpoint="arn:aws:sqs:us-east-1:123456789012:pages"
         )
         assert verdicts() == "ok ok ok"
-        assert verdicts(build="old") == verdicts(age_s=600) == "failed failed failed"
+        assert verdicts(build=None) == verdicts(build="old") == "failed failed failed"
         assert verdicts(read=0) == verdicts(has_quorum=False) == "failed ok ok"
         assert verdicts(read=1, unread=("db",)) == "degraded ok ok"
         assert verdicts(channels=("sns", "slack")) == "ok failed ok"

@@ -7,9 +7,8 @@ from datetime import UTC, datetime
 import msgspec
 
 from engine.core.aws.deployment_report import REPORT, DeploymentReport
-from engine.core.aws.metrics_publisher import HEARTBEAT_KEY
+from engine.core.aws.metrics_publisher import HEARTBEAT_INTERVAL_S, HEARTBEAT_KEY
 from engine.core.installation import COMMAND
-from infra.deploy.health.agents import MAX_HEARTBEAT_AGE_S
 from infra.deploy.health.suite import (
     DeployCheckContext,
     DeployCheckFailed,
@@ -22,6 +21,7 @@ from infra.deploy.run import DeployCheckVerdict
 
 START_S = 300.0
 """How long all checks together wait. The first poll of 200 resources takes minutes."""
+NEXT_HEARTBEAT_S, MIN_POLL_S = 2 * HEARTBEAT_INTERVAL_S, 0.5
 Judge = Callable[[DeployCheckContext, DeploymentReport], DeployCheckObservation]
 
 
@@ -51,32 +51,33 @@ def _await_verdict(
     counts = desired_counts(describe_services(context.cloud, context.names.cluster))
     if pause_state_of(counts) is not PauseState.NONE:
         return DeployCheckObservation("the environment is paused", DeployCheckVerdict.PAUSED)
+    # The stored heartbeat may be the last one of a task that has stopped.
+    earlier, deadline_s = (
+        _read_heartbeat(context),
+        max(deadline_s, time.monotonic() + NEXT_HEARTBEAT_S),
+    )
     while True:
+        time.sleep(max(MIN_POLL_S, context.cloud.poll_s))
         try:
-            return judge(context, _read_report(context))
+            return judge(context, _new_report(context, earlier))
         except DeployCheckFailed:
             if time.monotonic() > deadline_s:
                 raise
-        time.sleep(max(1.0, context.cloud.poll_s))
 
 
-def _read_report(context: DeployCheckContext) -> DeploymentReport:
-    item = (
-        context.cloud.client("dynamodb")
-        .get_item(
-            TableName=context.names.state_table,
-            Key={"key": {"S": HEARTBEAT_KEY}},
-            ConsistentRead=True,
-        )
-        .get("Item", {})
+def _read_heartbeat(context: DeployCheckContext) -> dict[str, dict[str, str]]:
+    found = context.cloud.client("dynamodb").get_item(
+        TableName=context.names.state_table, Key={"key": {"S": HEARTBEAT_KEY}}, ConsistentRead=True
     )
-    if (
-        REPORT not in item
-        or item["build"]["S"] != context.build
-        or time.time() - int(item["at_ms"]["N"]) / 1_000 > MAX_HEARTBEAT_AGE_S
-    ):
+    return dict(found.get("Item", {}))
+
+
+def _new_report(context: DeployCheckContext, earlier: object) -> DeploymentReport:
+    item = _read_heartbeat(context)
+    if item == earlier or REPORT not in item or item["build"]["S"] != context.build:
         raise DeployCheckFailed(
-            f"the engine of build {context.build} sends no heartbeat. Run: aws logs tail {context.names.log_group('swarm')}"
+            f"the engine of build {context.build} sends no heartbeat. "
+            f"Run: aws logs tail {context.names.log_group('swarm')}"
         )
     return msgspec.json.decode(item[REPORT]["S"], type=DeploymentReport)
 
