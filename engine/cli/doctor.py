@@ -63,6 +63,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "this settings file work"
         ),
     )
+    parser.add_argument(
+        "--deployment",
+        metavar="ENV",
+        help="check the AWS rights of this deployed environment, such as small, for the resources in --config (default: your own rights)",
+    )
     add_renamed_flag(
         parser,
         "--data-dir",
@@ -80,16 +85,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Run all checks and print the results. Return 1 if something required is missing, otherwise 0."""
-    findings = []
-    for finding in _all_findings(args.config, args.run_dir):
+    findings, deployment = [], getattr(args, "deployment", None) or ""
+    if deployment and args.config is None:
+        raise CommandError("--deployment needs --config FILE", exit_code=2)
+    for finding in _all_findings(args.config, args.run_dir, deployment):
         findings.append(finding)
         print(format_finding(finding, plain=args.plain), flush=True)
     return int(any(finding.status is DoctorStatus.MISSING for finding in findings))
 
 
-def _all_findings(config: Path | None, run_dir: Path | None) -> Iterator[DoctorFinding]:
+def _all_findings(
+    config: Path | None, run_dir: Path | None, deployment: str
+) -> Iterator[DoctorFinding]:
     yield from examine()
     if sys.platform != "linux":
+        if deployment:
+            yield DoctorFinding("AWS rights", DoctorStatus.WARN, "not checked: this needs Linux")
         return  # The engine runs only on Linux.
     if missing(BASE_PACKAGES):
         return  # The other checks need these packages. The fix is already printed.
@@ -99,7 +110,7 @@ def _all_findings(config: Path | None, run_dir: Path | None) -> Iterator[DoctorF
     if config is not None:
         from engine.cli.doctor_settings import examine_settings
 
-        yield from examine_settings(config)
+        yield from examine_settings(config, deployment)
     from engine.cli.doctor_instance import examine_absence, examine_instance, newest_data_dir
 
     root = run_dir or newest_data_dir()

@@ -6,6 +6,7 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 
 from engine._compat.settings import FileKind, read_aliased_toml
@@ -25,7 +26,7 @@ from engine.llm.mcp.tool_results import sanitize_line
 from engine.platforms.custom_parameters import CustomParameter
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.user_commands import missing_interpreter
-from engine.remediation.resources.bindings import LocalBinding, on_aws, on_this_machine
+from engine.remediation.resources.bindings import LocalBinding, in_cloud, on_aws, on_this_machine
 from engine.remediation.resources.parameter_reader import read_parameter
 from engine.remediation.resources.reader import read_service_state
 from engine.remediation.user_actions import UserAction
@@ -35,7 +36,7 @@ from engine.telemetry.log_rotation import current_file
 RESPONSE_TIMEOUT_S = 5.0
 
 
-def examine_settings(file: Path) -> Iterator[DoctorFinding]:
+def examine_settings(file: Path, deployment: str = "") -> Iterator[DoctorFinding]:
     """Check every endpoint, source and tool that the settings in ``file`` name."""
     try:
         settings, manifest, rules = read_settings(file)
@@ -76,6 +77,19 @@ def examine_settings(file: Path) -> Iterator[DoctorFinding]:
         yield from examine_llm(settings.models)
     if settings.cloudwatch or on_aws(settings.resources) or settings.mirror or settings.events:
         yield from _aws(settings)
+    yield from _aws_rights(settings, deployment)
+
+
+def _aws_rights(settings: EngineSettings, deployment: str) -> Iterator[DoctorFinding]:
+    if (settings.aws or in_cloud(settings.resources) or on_aws(settings.resources)) and find_spec(
+        "boto3"
+    ):
+        from engine.cli.doctor_aws import examine_aws_rights
+
+        yield from examine_aws_rights(settings, deployment)
+    elif deployment:
+        detail = "not checked: the settings name no AWS resource, or boto3 is not installed"
+        yield DoctorFinding("AWS rights", DoctorStatus.WARN, detail)
 
 
 def _check_action(action: UserAction, settings: EngineSettings) -> DoctorFinding:

@@ -39,6 +39,8 @@ NEEDED_BESIDE = {
 }
 NEEDS_NONE = {"sts:GetCallerIdentity"}
 """Operations that need no permission."""
+ONLY_DOCTOR = {"autoscaling:DescribeTags", "ec2:DescribeTags", "lambda:ListTags"}
+"""Calls in a shared module that no deployment makes."""
 PREFIXES = {"monitoring": "cloudwatch"}
 """IAM prefixes of the services whose signing name is different."""
 
@@ -69,7 +71,7 @@ def needed_actions(sources: Sequence[str] = SOURCES) -> set[str]:
         signed_for = _model(service).signing_name
         action = f"{PREFIXES.get(signed_for, signed_for)}:{operation}"
         actions |= {NAMED_OTHERWISE.get(action, action), *NEEDED_BESIDE.get(action, ())}
-    return actions - NEEDS_NONE
+    return actions - NEEDS_NONE - ONLY_DOCTOR
 
 
 def actions_of_role(templates: list[dict[str, Any]], role_name: str) -> set[str]:

@@ -54,7 +54,12 @@ def _excerpt(source: Path, actions: Iterable[str]) -> Iterator[ActionFacts]:
         prefix, name = action.split(":")
         row = services[prefix]["privileges"][name]
         uses = row["resource_types"]
-        kinds = [it for it in services[prefix]["resources"].values() if it["resource"] in uses]
+        # API Gateway has several pages, and the package keeps the row of only one of them.
+        kinds = [
+            it
+            for it in services[prefix]["resources"].values()
+            if it["resource"] in uses or prefix == "apigateway"
+        ]
         yield ActionFacts(
             action,
             row["access_level"],

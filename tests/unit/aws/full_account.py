@@ -19,6 +19,8 @@ ROLE = "arn:aws:iam::111122223333:role/"
 class FullAccount(Account):
     """Adds an alias, a listener rule, an Auto Scaling group, and an encrypted topic and secret."""
 
+    region_name = REGION.name
+
     def __init__(self):
         super().__init__()
         self.requests = []
