@@ -88,6 +88,7 @@ class _RightsCheck:
             if deployment
             else f"allow these actions; for a policy to start from, run {COMMAND} connect --aws --print-permissions"
         )
+        principals: list[Json]
         if deployment:
             components = ("engine",) if deployment == "small" else ("actuator", "agent")
             principals = [self._role(f"ic-{deployment}-{it}") for it in components]
