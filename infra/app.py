@@ -13,6 +13,8 @@ from pathlib import Path
 import msgspec
 from msgspec import structs
 
+from engine.config.deploy_settings import DeployConfig
+from engine.config.loader import EngineSettings, read_settings
 from engine.core.codec import Malformed
 from engine.llm.settings import read_llm_config
 from infra.account_facts import AccountFacts
@@ -46,7 +48,18 @@ def encode_inputs(environment: Environment) -> bytes:
 
 def _environment_from(name: str, file: Path | None) -> Environment:
     if file is None:
-        return load_environment(name)
+        found = load_environment(name)
+        settings = (
+            read_settings(found.settings_file)[0]
+            if found.settings_file.exists()
+            else EngineSettings()
+        )
+        if settings.aws or settings.secrets or settings.deploy != DeployConfig():
+            raise Malformed(
+                f"{found.settings_file}: [[aws]], [secrets] and [deploy] need a reading of the account. "
+                f"Run deploy apply {name} without --assembly"
+            )
+        return found
     inputs = msgspec.json.decode(file.read_bytes(), type=_Inputs)
     staged = Path(inputs.staged_settings) if inputs.staged_settings else None
     found = connected_environment(name, inputs.owner) if staged else load_environment(name)

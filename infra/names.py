@@ -30,6 +30,8 @@ PORT_FORWARDING_DOCUMENT = "AWS-StartPortForwardingSessionToRemoteHost"
 """The only Systems Manager document that UI clients may use to connect."""
 SETTINGS_OUTPUT = "DeployedSettings"
 """The stack output with the digest of the deployed settings. An engine without it sends no report."""
+OPERATORS_OUTPUT = "FirstOperators"
+"""The Tunnel stack's output with the public keys of the first operators, as JSON."""
 STREAM_PORT = 8700
 """The engine's TLS port for UI clients. It admits only users whose key is in the ledger."""
 

@@ -50,7 +50,7 @@ from engine.server.engine import Engine
 from engine.server.isolation.accounts import WEB
 from engine.server.isolation.processes import IsolatedProcesses
 from engine.server.isolation.web_process import write_web_config
-from engine.server.nodes.bus_access import BUS
+from engine.server.nodes.bus_access import BUS, bus_operators
 from engine.server.nodes.enrolment import hosted_anywhere
 from engine.server.notifier.notifier_process import write_notifier_config
 from engine.server.views.notifier_client import notify_settings_of
@@ -81,11 +81,12 @@ class DistributedSetup(NamedTuple):
     """
 
 
-def _bus_child(paths: DataPaths, size: int) -> Child:
+def _bus_child(paths: DataPaths, size: int, operators: Collection[AuthorId]) -> Child:
     """Return the child process definition for the engine's own bus server."""
     if taken := server.disable_remote_if_port_taken(paths):
         log.warning("bus_door_is_taken", at=taken, mend="stop the process that uses the port")
-    prepared = server.prepare(paths, [agent for agent, _ in bootstrap.agent_roster(size)])
+    agents = [agent for agent, _ in bootstrap.agent_roster(size)]
+    prepared = server.prepare(paths, agents, operators=bus_operators(paths, operators))
     return Child(BUS, list(prepared.argv), paths.bus / "nats.err")
 
 
@@ -245,7 +246,7 @@ async def run_engine(
         models_key = hidden.enter_context(withhold_api_key(models))
         environment = hidden.enter_context(withhold_notifier_secrets())
         if abroad is None:
-            supervisor.add(_bus_child(paths, size))
+            supervisor.add(_bus_child(paths, size, operators))
             if ACTUATOR not in elsewhere:
                 supervisor.add(actuator_child(paths))
         for child in swarm_children(paths, size, elsewhere):

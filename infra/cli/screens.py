@@ -23,6 +23,7 @@ from infra.deploy.journal import DeployRunStore
 from infra.deploy.source import REPOSITORY
 from infra.environments import Environment
 from infra.names import SETTINGS_OUTPUT, ResourceNames
+from infra.operator_key import with_first_operators
 from infra.screens.identity import (
     EngineNotDeployed,
     operator_setup_hint,
@@ -66,6 +67,7 @@ def connect_to_deployment(
 def _connect(
     args: argparse.Namespace, place: Environment, shelf: DeployRunStore, cloud: AwsAccountClient
 ) -> int:
+    place = with_first_operators(place, cloud.outputs)
     names, engines = ResourceNames(place), SavedEngines()
     port = args.port or tunnel_port(place)
     try:

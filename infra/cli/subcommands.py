@@ -7,7 +7,6 @@ import argparse
 import sys
 import tempfile
 import time
-from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -74,11 +73,9 @@ def run_subcommand(args: argparse.Namespace) -> int:
 
 
 def _environment(args: argparse.Namespace, store: DeployRunStore) -> Environment:
-    """Return the selected environment. With the user's own settings, that user is its first operator."""
-    from engine.stream.saved_engines import SavedEngines
+    """Return the selected environment, and save the options that belong to its settings."""
     from infra.connected.selection import select_environment
     from infra.connected.settings import save_options
-    from infra.operator_key import local_operator_entry
 
     found = select_environment(store, getattr(args, "config", None))
     deploys = args.verb in ("plan", "apply")
@@ -91,12 +88,15 @@ def _environment(args: argparse.Namespace, store: DeployRunStore) -> Environment
         )
     if (file := found.user_settings) is None:
         return found
+    if args.assembly is not None:
+        raise CommandError(
+            f"--assembly would replace the settings of {file}. Remove the option", exit_code=2
+        )
     if deploys:
         found = select_environment(store, file)  # Its profile may have been edited.
     if options:
         save_options(file, options)
-    operators = found.owner.operators or dict([local_operator_entry(found, SavedEngines())])
-    return replace(found, owner=msgspec.structs.replace(found.owner, operators=operators))
+    return found
 
 
 def _print_line(line: str) -> None:
@@ -107,8 +107,10 @@ def _print_line(line: str) -> None:
 
 
 def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) -> int:
+    from engine.core.aws.clients import AWS_ERRORS
     from infra.cli.pausing import require_not_paused
     from infra.connected.selection import SELECTION_FILE
+    from infra.deploy.cloud import CloudFailed
     from infra.deploy.context import open_deployment_context, stop_emulator
     from infra.deploy.local_lock import DeployLockHeld
     from infra.localaws import LocalAwsFailed
@@ -123,7 +125,7 @@ def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) ->
         if kind in (DeployKind.APPLY, DeployKind.ROLLBACK):
             require_not_paused(cloud, place)
         run = conductor.conduct(request_from_args(args, kind))
-    except (DeployLockHeld, WrongTarget, LocalAwsFailed) as error:
+    except (DeployLockHeld, WrongTarget, LocalAwsFailed, CloudFailed, *AWS_ERRORS) as error:
         raise CommandError(str(error)) from None
     except KeyboardInterrupt:
         _print_line(f"interrupted; {_latest_run_status(shelf)}")
@@ -135,6 +137,10 @@ def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) ->
         _print_line("stopped the emulator")
     if kind is DeployKind.DESTROY and run.well:
         (shelf.path / SELECTION_FILE).unlink(missing_ok=True)
+        if not place.emulated:
+            _print_line(
+                "AWS Backup keeps the file system for 35 days, and the CDK's registry and bucket keep the settings"
+            )
     return _report_outcome(args, place, run, conductor.folder)
 
 
@@ -318,12 +324,14 @@ def _compare(args: argparse.Namespace, place: Environment, shelf: DeployRunStore
     from infra.deploy.cloud import CloudFailed
     from infra.deploy.context import connect_to_account, deployed_source
     from infra.deploy.planning import plan_from_templates
+    from infra.operator_key import with_first_operators
     from infra.target import WrongTarget
 
     try:
         cloud = connect_to_account(place, shelf)
         with tempfile.TemporaryDirectory() as scratch:
             if args.assembly is None and (place.user_settings or place.settings_file.exists()):
+                place = with_first_operators(place, cloud.outputs)
                 place = with_staged_settings(place, cloud, shelf.make().path / STAGED_SETTINGS)
                 place = with_account_facts(place, cloud, _print_line)
             assembly = args.assembly or synthesise(

@@ -73,16 +73,16 @@ def with_account_facts(
     environment = replace(
         environment, owner=msgspec.structs.replace(environment.owner, alarm_address=email)
     )
+    grants = read_grants(settings, resources, cloud, read_only=read_only)
+    delivery = (settings.tell, settings.secrets, email, grants.statements.get("engine"))
     facts = AccountFacts(
         network=network,
         databases=databases,
         outbound_ports=tuple(sorted(set(_ports(settings)) - {443})),
-        grants=read_grants(settings, resources, cloud, read_only=read_only),
+        grants=grants,
         polling_usd=round(_polling_usd(settings, surveys), 2),
         notes=(*_notes(environment, settings, read_only=read_only), *notes),
-        notify_digest=hashlib.sha256(
-            msgspec.json.encode((settings.tell, settings.secrets, email))
-        ).hexdigest()[:12],
+        notify_digest=hashlib.sha256(msgspec.json.encode(delivery)).hexdigest()[:12],
     )
     return replace(environment, facts=facts)
 
@@ -128,7 +128,12 @@ def _notes(
             "Stop any other engine for these settings afterwards, or both will fix the same outage."
         )
         yield PlanNote("setting", text, is_warning=True)
-    if not (environment.owner.alarm_address or environment.starts_emulator):
+    if environment.is_single_task:
+        yield PlanNote(
+            "permission",
+            "All processes share one task and one role, so each can use the others' keys, secrets and rights.",
+        )
+    if not environment.owner.alarm_address:
         topic = ResourceNames(environment).people_topic
         text = f"Nobody receives the pages and alarms of the topic {topic} until you subscribe. Set email in [deploy], or add --email."
         yield PlanNote("paging", text, is_warning=True)

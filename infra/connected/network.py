@@ -37,7 +37,7 @@ def read_network(
         return deployed
     if config.vpc:
         return _existing_vpc(environment, config, cloud.client("ec2"))
-    if not environment.is_single_task:
+    if not (environment.is_single_task or environment.user_settings):
         return Network()
     zones = sorted(
         it["ZoneName"]
@@ -45,6 +45,10 @@ def read_network(
         if it["ZoneName"][:-1] == environment.region
         and it.get("ZoneId") not in ZONES_WITHOUT_FARGATE
     )
+    if environment.must_survive_zone_loss and len(zones) < len(environment.zones):
+        raise Malformed(
+            f"{environment.name} needs {len(environment.zones)} zones, and {environment.region} has {len(zones)}. Deploy dev or small"
+        )
     return Network(zones=tuple(zones[: len(environment.zones)]))
 
 

@@ -1,6 +1,7 @@
 """Selects the settings, the account and the region of an environment, without a call to AWS."""
 
 from dataclasses import replace
+from itertools import takewhile
 from pathlib import Path
 
 import msgspec
@@ -9,6 +10,7 @@ from engine.config.loader import read_settings
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from infra.deploy.journal import DeployRunStore, write_durably
+from infra.deploy.run import PRE_CHANGE_PHASES, DeployPhase
 from infra.environments import (
     ACCOUNTS_FILE,
     AccountSettings,
@@ -54,11 +56,13 @@ def select_environment(
         return load_environment(name)
     elif chosen is None and default is not None and default.exists():
         chosen = _selection_in(default)
+    elif chosen is not None and default is not None:
+        _refuse_other_project(name, chosen, default)
     if chosen is None:
         raise Malformed(
             f"the account is not set. Run {COMMAND} connect --aws, or add --config FILE"
         )
-    for known in (listed, before if store.good() else None):
+    for known in (listed, before if config and _may_be_deployed(store) else None):
         if (
             known
             and known.account
@@ -83,6 +87,27 @@ def remember_selection(store: DeployRunStore, environment: Environment) -> None:
         str(environment.user_settings), environment.account, environment.region, environment.profile
     )
     write_durably(store.make().path / SELECTION_FILE, msgspec.json.encode(chosen))
+
+
+def _refuse_other_project(name: str, chosen: _Selection, nearby: Path) -> None:
+    """Refuse to guess between the earlier selection and the settings that the user works with."""
+    try:
+        other = _selection_in(nearby)
+    except Malformed:
+        return
+    if other.settings != chosen.settings:
+        raise Malformed(
+            f"{name} was planned from {chosen.settings} for account {chosen.account}, and not from "
+            f"{other.settings}. Choose one with --config"
+        )
+
+
+def _may_be_deployed(store: DeployRunStore) -> bool:
+    """Check whether a run since the last deletion has begun to change the account."""
+    phases = takewhile(
+        lambda it: it is not DeployPhase.DESTROYED, (it.phase for _, it in store.runs())
+    )
+    return any(it not in (*PRE_CHANGE_PHASES, DeployPhase.REFUSED) for it in phases)
 
 
 def _read_selection(store: DeployRunStore) -> _Selection | None:

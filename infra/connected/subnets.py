@@ -7,6 +7,7 @@ from engine.core.codec import Malformed
 from engine.integrations.aws.operations import Json
 from infra.account_facts import Network, Subnet
 
+MIN_FREE_ADDRESSES = 16
 ZONES_WITHOUT_FARGATE = frozenset({"use1-az3"})
 
 
@@ -15,7 +16,8 @@ class _Exit(IntEnum):
 
     PRIVATE = 0
     PUBLIC = 1
-    NONE = 2
+    UNKNOWN = 2
+    """It has no default route, or one to a VPN, an appliance or a transit gateway."""
 
 
 def choose_subnets(
@@ -23,7 +25,7 @@ def choose_subnets(
 ) -> Network:
     """Return one subnet in each zone, for a number of zones that is in ``zones``.
 
-    A subnet without a default route is used only if it is ``named``, because it needs VPC endpoints.
+    A subnet without a NAT or an internet gateway is used only if it is ``named``.
 
     Raises:
         Malformed: There are no such subnets.
@@ -38,7 +40,7 @@ def choose_subnets(
             subnet = Subnet(
                 it["SubnetId"], zone, table.get("RouteTableId", ""), it.get("CidrBlock", "")
             )
-            found[_Exit.PRIVATE if named and way is _Exit.NONE else way].setdefault(zone, subnet)
+            found[_Exit.PRIVATE if named and way is _Exit.UNKNOWN else way].setdefault(zone, subnet)
     for way in (_Exit.PRIVATE, _Exit.PUBLIC):
         if len(found[way]) >= max(zones.start, len(named)):
             chosen = tuple(found[way].values())[: len(named) or zones[-1]]
@@ -49,8 +51,8 @@ def choose_subnets(
             "private or all public"
         )
     raise Malformed(
-        f"{vpc} needs subnets with a route to the internet in at least {zones.start} of its zones. "
-        "If the VPC has endpoints for AWS's services, list the subnets in [deploy]"
+        f"{vpc} needs subnets with free addresses and a NAT or an internet gateway in at least {zones.start} of its zones. "
+        "If other subnets can reach AWS's services, list them as subnets in [deploy]"
     )
 
 
@@ -58,6 +60,7 @@ def _is_usable(subnet: Json) -> bool:
     is_local_zone = sum(map(str.isdigit, subnet["AvailabilityZone"])) > 1
     return (
         "CidrBlock" in subnet
+        and subnet.get("AvailableIpAddressCount", MIN_FREE_ADDRESSES) >= MIN_FREE_ADDRESSES
         and not (is_local_zone or subnet.get("OutpostArn"))
         and subnet.get("AvailabilityZoneId") not in ZONES_WITHOUT_FARGATE
     )
@@ -72,5 +75,8 @@ def _route_table(subnet: str, tables: Sequence[Json]) -> Json:
 def _exit_of(table: Json) -> _Exit:
     for route in table.get("Routes", ()):
         if route.get("DestinationCidrBlock") == "0.0.0.0/0" and route.get("State") != "blackhole":
-            return _Exit.PUBLIC if route.get("GatewayId", "").startswith("igw-") else _Exit.PRIVATE
-    return _Exit.NONE
+            if route.get("NatGatewayId"):
+                return _Exit.PRIVATE
+            if route.get("GatewayId", "").startswith("igw-"):
+                return _Exit.PUBLIC
+    return _Exit.UNKNOWN

@@ -33,7 +33,7 @@ from infra.deploy.source import REPOSITORY, SourceRevision, source_of
 from infra.deploy.steps import DeploymentSpec, DeployStepExecutor
 from infra.environments import Environment
 from infra.localaws import find_local_aws, start_local_aws, stop_local_aws
-from infra.operator_key import local_operator_entry
+from infra.operator_key import local_operator_entry, with_first_operators
 from infra.target import WrongTarget, confirm_target, describe_target
 
 __all__ = [
@@ -81,6 +81,7 @@ def open_deployment_context(
     cloud = _cloud(place, variables)
     _verify_account(place, cloud)
     tell(f"target: {describe_target(place)}")
+    place = with_first_operators(place, cloud.outputs)
     rehearsal = ["--unhealthy"] if args.rehearse_bad_update else []
     if place.user_settings is not None and args.verb in ("plan", "apply"):
         tell(f"settings: {place.user_settings}")

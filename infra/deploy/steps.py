@@ -272,6 +272,11 @@ class DeployStepExecutor:
         assemblies = [self._shelf.folder(number).assembly for number in numbers if number]
         assembly = next((found for found in assemblies if found.is_dir()), None)
         if assembly is None:
+            if self._cloud.fact(ResourceNames(self._place).stack("Security")).status:
+                remedy = f"run {COMMAND} deploy plan {self._place.name}, and destroy it again"
+                return DeployStepFailed(
+                    "this machine does not know the environment's stacks", remedy
+                )
             return DeployStepSucceeded()
         stacks = [*stacks_of(assembly)]
         names = [stack.name for stack in stacks]

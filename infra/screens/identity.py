@@ -120,7 +120,7 @@ def _operator_name(place: Environment, engines: SavedEngines) -> AuthorId:
     for name, known in place.owner.operators.items():
         if known == key:
             return AuthorId(name)
-    if place.emulated:
+    if place.starts_emulator:
         return AuthorId(user)
     nobody = (
         f". {ACCOUNTS_FILE.name} lists no operators. If the swarm was bootstrapped "

@@ -40,7 +40,7 @@ def account_settings_problem(environment: Environment, client: Callable[[str], A
         )
         if objection:
             return objection
-    if environment.is_single_task:
+    if environment.is_single_task or environment.user_settings:  # See ``should_create_log_role``.
         return ""
     return singleton_problem(
         f"[{environment.name}] api_log_role",

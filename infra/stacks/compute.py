@@ -268,6 +268,7 @@ def _add_component(
         command=[role, "--run-dir", *directories, *words],
         environment={**_task_environment(ground), **_llm_environment(ground, name)},
         readonly_root_filesystem=True,
+        user=ground.files.user_of(BUS if role == BUS else name),
         linux_parameters=_tmpfs_parameters(ground, name),
         stop_timeout=cdk.Duration.seconds(30),
         logging=_logging(ground, name),

@@ -5,6 +5,7 @@ only roll back on an alarm that exists before the update starts, and the same ho
 period.
 """
 
+import zlib
 from dataclasses import dataclass, replace
 
 import aws_cdk as cdk
@@ -252,7 +253,10 @@ def _add_budget(part: StackContext, stack: cdk.Stack) -> None:
         stack,
         "Budget",
         budget=budgets.CfnBudget.BudgetDataProperty(
-            budget_name=part.names.of("month"),
+            # Another subscriber replaces the budget, and the replacement needs another name.
+            budget_name=part.names.of(
+                f"month-{zlib.crc32(address.encode()):x}" if address else "month"
+            ),
             budget_type="COST",
             time_unit="MONTHLY",
             budget_limit=budgets.CfnBudget.SpendProperty(

@@ -40,6 +40,13 @@ class ReplicaFiles:
     private: dict[str, efs.AccessPoint]
     """Each component's access point to its private directory."""
 
+    def user_of(self, part: str) -> str:
+        """Return the user that owns a component's files.
+
+        Its task must run as that user, because the task's kernel checks owners too.
+        """
+        return f"{FIRST_UID + [*self.private].index(part)}:{GID}"
+
     def mount(
         self, task: ecs.FargateTaskDefinition, container: ecs.ContainerDefinition, part: str
     ) -> None:

@@ -6,6 +6,7 @@ its security group allows only the engine's stream and AWS. It has its own clust
 users cannot start, stop or enter any other task.
 """
 
+import json
 from typing import NamedTuple
 
 import aws_cdk as cdk
@@ -15,7 +16,7 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
 from engine.core.aws.metrics_publisher import HEARTBEAT_KEY
-from infra.names import PORT_FORWARDING_DOCUMENT, STREAM_PORT, ResourceNames
+from infra.names import OPERATORS_OUTPUT, PORT_FORWARDING_DOCUMENT, STREAM_PORT, ResourceNames
 from infra.stacks.compute import add_cluster, image_of
 from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.networking import NetworkingStack
@@ -64,6 +65,7 @@ def build_tunnel(
     # Not in the Networking stack, because a deployment skips a stack whose only change is a new
     # output.
     cdk.CfnOutput(stack, "TunnelSubnet", value=subnet)
+    cdk.CfnOutput(stack, OPERATORS_OUTPUT, value=json.dumps(part.environment.owner.operators))
     if networking.is_public:
         cdk.CfnOutput(stack, "TunnelIsPublic", value="true")
     cdk.CfnOutput(

@@ -10,6 +10,8 @@ from lab.aws_account.base import running_account
 from lab.aws_account.late_sources import Delays
 from lab.aws_emulator.launcher import PRODUCT_ENDPOINT_FILE
 
+_ALARMS = "cloudwatch:DescribeAlarms"
+
 
 class Sandbox:
     """The running account, as its owner sees it."""
@@ -24,6 +26,16 @@ class Sandbox:
         )["QueueUrl"]
         found = sqs.get_queue_attributes(QueueUrl=self._mailbox, AttributeNames=["QueueArn"])
         self._mailbox_arn = found["Attributes"]["QueueArn"]
+        imitations = account.team_endpoint.imitations
+        account.team_endpoint.imitations = {
+            **imitations,
+            # A deployment asks for its own alarms, which are the emulator's.
+            _ALARMS: lambda it: (
+                {"MetricAlarms": account.aws("cloudwatch").describe_alarms(**it)["MetricAlarms"]}
+                if "AlarmNamePrefix" in it
+                else imitations[_ALARMS](it)
+            ),
+        }
         ec2 = account.aws("ec2")
         ec2.modify_vpc_attribute(VpcId=self.vpc, EnableDnsHostnames={"Value": True})
         gateway = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]

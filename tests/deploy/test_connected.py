@@ -75,6 +75,16 @@ def test_the_target_comes_from_the_settings_and_outlives_their_file(file):
     assert not found.emulated
 
 
+def test_another_projects_directory_does_not_select_the_earlier_deployment(file):
+    store, other = DeployRunStore(file.parent, "small"), file.with_name("other.toml")
+    remember_selection(store, select_environment(store, file))
+    other.write_text(SETTINGS.replace("1111", "9999"))
+
+    with pytest.raises(Malformed, match="--config"):
+        select_environment(store, default=other)
+    assert select_environment(store, other).account == "999922223333"
+
+
 def test_settings_of_two_accounts_are_refused(file):
     file.write_text(SETTINGS + '[[aws]]\nregion = "us-east-1"\naccount = "444455556666"')
 

@@ -7,7 +7,8 @@ about 50 ms, and the clients reconnect automatically.
 import os
 import secrets
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import structlog
@@ -22,6 +23,7 @@ from engine.consensus.bus.remote import (
     read_remote_bus,
     write_remote_bus,
 )
+from engine.consensus.cluster import genesis
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.core.codec import Malformed
 from engine.core.process.scheduler import IDLE_TICK_S, next_tick
@@ -74,7 +76,9 @@ async def sync_bus_access(
         if wanted != before:
             try:
                 write_remote_bus(paths, wanted)
-                server.prepare(paths, [member.id for member in now.agents])
+                server.prepare(
+                    paths, [member.id for member in now.agents], operators=bus_operators(paths)
+                )
             except OSError as error:
                 # A full disk must not end the engine. The next turn compares with ``before`` again.
                 log.warning("bus_not_opened", why=str(error))
@@ -95,6 +99,13 @@ async def sync_bus_access(
         looks += 1
         # Nodes take these messages as the engine's sign of life, and expect one every 3 s.
         await next_tick(POLL_INTERVAL_S, POLL_INTERVAL_S if wanted.members else IDLE_TICK_S)
+
+
+def bus_operators(paths: "DataPaths", named: Iterable[str] = ()) -> list[str]:
+    """Return the operators on whose subjects the agents listen. Before the bootstrap, they are ``named``."""
+    with suppress(OSError, Malformed):  # The engine reports a damaged genesis.
+        named = genesis.read(paths.genesis).operators
+    return sorted({*server.OPERATORS, *named})
 
 
 def _signal_bus_server(supervisor: "Supervisor", number: signal.Signals) -> None:

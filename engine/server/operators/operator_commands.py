@@ -285,8 +285,6 @@ class OperatorCommandRouter:
         # The bus has subjects only for the bootstrap operators. Agents check only the signature.
         known = self._replay.council.constitutions[0].operators
         user = submission.author if submission.author in known else next(iter(known))
-        if self._paths.bus_credential("operator").exists():
-            user = AuthorId("operator")  # The engine's own bus has only this name.
         for _ in range(RELAY_TRIES):
             if self._replay.holds(submission.author, submission.counter):
                 return

@@ -90,7 +90,7 @@ def _observed(evidence: str, *problems: str) -> DeployCheckObservation:
 def judge_monitoring(
     _context: DeployCheckContext, report: DeploymentReport
 ) -> DeployCheckObservation:
-    """Require a quorum and a reading of the account."""
+    """Require a quorum and a reading of at least half of the resources."""
     if not report.has_quorum:
         raise DeployCheckFailed("the agents have no quorum")
     if not report.services:
@@ -99,9 +99,8 @@ def judge_monitoring(
         )
     evidence = f"the engine has read {report.read} of {report.services} resources"
     problems = (*([f"not read: {', '.join(report.unread)}"] if report.unread else ()), *report.gaps)
-    # A rollback would make it impossible to sign a fleet whose resources have all changed.
-    if not report.read and not report.pending_fleet:
-        raise DeployCheckFailed("; ".join((evidence, *report.gaps)))
+    if 2 * report.read < report.services:
+        raise DeployCheckFailed("; ".join((evidence, *problems)))
     return _observed(evidence, *problems)
 
 
