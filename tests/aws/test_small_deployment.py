@@ -138,7 +138,8 @@ async def test_from_connect_to_destroy(sandbox, tmp_path):
         )
     )
     await approve(store)
-    await until(lambda: account.works(Workload.SITE))
+    await until(lambda: any("Resolved" in it for it in sandbox.new_pages()))
+    assert account.works(Workload.SITE)
 
     await replace_task(account)
     assert "orders:2" in await run(
