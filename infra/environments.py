@@ -154,6 +154,7 @@ class Environment:
     """Whether a deployment requires a working tree without uncommitted changes."""
     scribe: ScribeModels | None = None
     """The LLM worker's model settings, from the swarm's settings. None if no LLM is configured."""
+    placement: Placement = field(init=False)
     is_single_task: bool = False
     user_settings: Path | None = None
     """The file that ``connect --aws`` has written. Without one, the settings are in ``SWARM_SETTINGS_DIR``."""
@@ -161,7 +162,6 @@ class Environment:
     """The directory with the copy of that file that is deployed."""
     profile: str = ""
     facts: AccountFacts = field(default_factory=AccountFacts)
-    placement: Placement = field(init=False)
 
     def __post_init__(self) -> None:
         """Validate the fields against each other, and compute the agents' placement.

@@ -16,8 +16,8 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.signing import KeyFileError
 from engine.stream.saved_engines import SavedEngines
-from infra.connected.selection import STAGED_SETTINGS
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.deploy.connected.selection import STAGED_SETTINGS
 from infra.deploy.context import connect_to_account
 from infra.deploy.journal import DeployRunStore
 from infra.deploy.source import REPOSITORY

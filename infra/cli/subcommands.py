@@ -74,8 +74,8 @@ def run_subcommand(args: argparse.Namespace) -> int:
 
 def _environment(args: argparse.Namespace, store: DeployRunStore) -> Environment:
     """Return the selected environment, and save the options that belong to its settings."""
-    from infra.connected.selection import select_environment
-    from infra.connected.settings import save_options
+    from infra.deploy.connected.selection import select_environment
+    from infra.deploy.connected.settings import save_options
 
     found = select_environment(store, getattr(args, "config", None))
     deploys = args.verb in ("plan", "apply")
@@ -109,8 +109,8 @@ def _print_line(line: str) -> None:
 def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) -> int:
     from engine.core.aws.clients import AWS_ERRORS
     from infra.cli.pausing import require_not_paused
-    from infra.connected.selection import SELECTION_FILE
     from infra.deploy.cloud import CloudFailed
+    from infra.deploy.connected.selection import SELECTION_FILE
     from infra.deploy.context import open_deployment_context, stop_emulator
     from infra.deploy.local_lock import DeployLockHeld
     from infra.localaws import LocalAwsFailed
@@ -319,9 +319,9 @@ def _compare(args: argparse.Namespace, place: Environment, shelf: DeployRunStore
     from botocore.exceptions import BotoCoreError, ClientError
 
     from infra.app import SynthesisFailed, synthesise
-    from infra.connected.facts import with_account_facts, with_staged_settings
-    from infra.connected.selection import STAGED_SETTINGS
     from infra.deploy.cloud import CloudFailed
+    from infra.deploy.connected.facts import with_account_facts, with_staged_settings
+    from infra.deploy.connected.selection import STAGED_SETTINGS
     from infra.deploy.context import connect_to_account, deployed_source
     from infra.deploy.planning import plan_from_templates
     from infra.operator_key import with_first_operators

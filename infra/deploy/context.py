@@ -16,11 +16,11 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.stream.saved_engines import SavedEngines
 from infra.app import encode_inputs
-from infra.connected.facts import with_account_facts, with_staged_settings
-from infra.connected.selection import STAGED_SETTINGS, remember_selection
 from infra.deploy.assembly import build_of, stacks_of, template_of
 from infra.deploy.cdk import CdkRunner
 from infra.deploy.cloud import LOOPBACK_POLL_S, POLL_S, AwsAccountClient, CloudFailed
+from infra.deploy.connected.facts import with_account_facts, with_staged_settings
+from infra.deploy.connected.selection import STAGED_SETTINGS, remember_selection
 from infra.deploy.formatting import finding_line, progress_line
 from infra.deploy.health.checks import DeploymentUnderCheck, run_health_checks
 from infra.deploy.journal import DeployProgress, DeployRunDirectory, DeployRunStore, write_durably

@@ -18,7 +18,7 @@ from engine.core.codec import Malformed
 from engine.core.process.scheduler import next_tick
 from engine.stream.deploy_commands import DeployCommand, DeployVerb
 from engine.stream.state import DeployRow
-from infra.connected.selection import SELECTION_FILE, select_environment
+from infra.deploy.connected.selection import SELECTION_FILE, select_environment
 from infra.deploy.journal import DeployRunStore, default_root
 from infra.deploy.local_lock import holder_of
 from infra.deploy.source import REPOSITORY

@@ -34,7 +34,7 @@ _PLANNING_READS = (
     "secretsmanager:DescribeSecret",
     "ssm:DescribeParameters",
 )
-"""What ``infra.connected`` reads besides discovery."""
+"""What ``infra.deploy.connected`` reads besides discovery."""
 
 
 def build_deploy_role(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:

@@ -50,11 +50,12 @@ class Sandbox:
     def environment(self) -> dict[str, str]:
         """Return the variables that lead the owner's commands only to this account."""
         found = self.account.environment()
-        # The account's endpoint does not pass on streamed uploads.
+        # The account's endpoint passes on neither streamed uploads nor the requests to a deployed API.
         direct = found["AWS_ENDPOINT_URL_S3_FOR_CLOUDFORMATION"]
         return found | {
             "AWS_ENDPOINT_URL": self.account.team_endpoint.url,
             "AWS_ENDPOINT_URL_S3": direct,
+            "AWS_ENDPOINT_URL_CLOUDFORMATION": direct,
         }
 
     def new_pages(self) -> list[str]:

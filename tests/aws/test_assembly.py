@@ -1,6 +1,7 @@
 """The cloud assemblies synthesise without findings and can be deployed one after another."""
 
 import json
+from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
@@ -44,3 +45,18 @@ def test_every_suppressed_finding_has_a_reason(assembly: Path) -> None:
 
     assert reasons
     assert all(len(reason) > 20 for reason in reasons)
+
+
+def test_an_update_changes_no_resource_that_stores_data(prod_assembly):
+    """Update a released digest only for a change that CloudFormation makes without a replacement."""
+    released = json.loads(Path(__file__).with_name("stored_resources.json").read_text())
+
+    now = {
+        f"{stack}.{name}": sha256(
+            json.dumps(it.get("Properties"), sort_keys=True).encode()
+        ).hexdigest()[:12]
+        for stack, template in templates(prod_assembly).items()
+        for name, it in template["Resources"].items()
+    }
+
+    assert {it: now.get(it) for it in released} == released

@@ -11,8 +11,8 @@ import pytest
 
 from infra.account_facts import AccountFacts, DatabaseRule, Grants, Network, Subnet
 from infra.app import synthesise
-from infra.connected.selection import select_environment
-from infra.connected.settings import stage_settings
+from infra.deploy.connected.selection import select_environment
+from infra.deploy.connected.settings import stage_settings
 from infra.deploy.cost import cost_breakdown
 from infra.deploy.journal import DeployRunStore
 from infra.findings import read_rule_violations

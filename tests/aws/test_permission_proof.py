@@ -18,9 +18,9 @@ from engine.integrations.aws.rights import launch_statements, packed_policies
 from engine.integrations.aws.survey import Surveyor
 from infra.account_facts import AccountFacts
 from infra.app import synthesise
-from infra.connected.grants import MAX_SECRET_CHARS, read_grants
-from infra.connected.selection import select_environment
-from infra.connected.settings import stage_settings
+from infra.deploy.connected.grants import MAX_SECRET_CHARS, read_grants
+from infra.deploy.connected.selection import select_environment
+from infra.deploy.connected.settings import stage_settings
 from infra.deploy.journal import DeployRunStore
 from lab.aws_account.endpoint import decode_call
 from lab.aws_account.permissions.policies import DATA_KEY, listed, read_roles

@@ -14,7 +14,7 @@ from engine.cli.engine_state import connected_link
 from engine.stream.commands import DisplayedPlan
 from engine.stream.remote import find_remote_engine
 from engine.stream.saved_engines import SavedEngines
-from infra.connected.selection import select_environment
+from infra.deploy.connected.selection import select_environment
 from infra.deploy.context import connect_to_account
 from infra.deploy.journal import DeployRunStore, default_root
 from infra.names import ResourceNames

@@ -20,7 +20,6 @@ SOURCES = (
     "infra/deploy",
     "infra/cli",
     "infra/target.py",
-    "infra/connected",
     "infra/secret_access.py",
     "engine/integrations/aws/dependent_rights.py",
 )

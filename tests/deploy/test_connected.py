@@ -9,10 +9,10 @@ from engine.core.codec import Malformed
 from engine.integrations.aws.model import Key, Kind, Listed, Resource
 from engine.server.data_dir import fencing
 from infra.account_facts import DatabaseRule
-from infra.connected.databases import database_rules
-from infra.connected.selection import remember_selection, select_environment
-from infra.connected.settings import save_options, stage_settings
-from infra.connected.subnets import choose_subnets
+from infra.deploy.connected.databases import database_rules
+from infra.deploy.connected.selection import remember_selection, select_environment
+from infra.deploy.connected.settings import save_options, stage_settings
+from infra.deploy.connected.subnets import choose_subnets
 from infra.deploy.journal import DeployRunStore
 
 SETTINGS = """

@@ -109,7 +109,7 @@ def _emulator_address(sight: DeployCheckContext) -> tuple[str, int] | None:
     """Return the emulator's host and port, or None on AWS."""
     if not sight.environment.emulated:
         return None
-    parts = urlsplit(sight.cloud.client("lambda").meta.endpoint_url)
+    parts = urlsplit(sight.cloud.client("cloudformation").meta.endpoint_url)
     return parts.hostname or "127.0.0.1", parts.port or 80
 
 

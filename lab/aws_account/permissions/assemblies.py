@@ -10,9 +10,9 @@ from pathlib import Path
 import boto3
 
 from infra.app import synthesise
-from infra.connected.facts import with_account_facts, with_staged_settings
-from infra.connected.selection import select_environment
 from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.connected.facts import with_account_facts, with_staged_settings
+from infra.deploy.connected.selection import select_environment
 from infra.deploy.journal import DeployRunStore
 from infra.target import confirm_target
 

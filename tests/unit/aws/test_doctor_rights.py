@@ -9,7 +9,7 @@ from engine.cli.doctor_settings import examine_settings
 from engine.config.loader import read_settings
 from engine.integrations.aws.model import IGNORE_TAG, MANAGED_TAG, READ_ONLY_TAG
 from engine.integrations.aws.rights import read_policy
-from infra.connected.grants import read_grants
+from infra.deploy.connected.grants import read_grants
 from lab.aws_account.permissions.policies import Access, is_allowed
 from tests.deploy.test_connected import SETTINGS
 from tests.unit.aws.full_account import HANDWRITTEN, ROLE, FullAccount

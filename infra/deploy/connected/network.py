@@ -6,8 +6,8 @@ from engine.config.deploy_settings import DeployConfig
 from engine.core.codec import Malformed
 from engine.integrations.aws.operations import Json
 from infra.account_facts import NETWORK_METADATA_KEY, Network
-from infra.connected.subnets import ZONES_WITHOUT_FARGATE, choose_subnets
 from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.connected.subnets import ZONES_WITHOUT_FARGATE, choose_subnets
 from infra.environments import Environment
 from infra.names import ResourceNames
 from infra.target import AwsClient

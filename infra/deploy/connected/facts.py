@@ -18,11 +18,11 @@ from engine.integrations.aws.model import STORES
 from engine.integrations.aws.survey import Survey
 from engine.notify.settings import NotifierProcessConfig
 from infra.account_facts import AccountFacts, PlanNote
-from infra.connected.databases import database_rules
-from infra.connected.grants import is_read_only, read_grants
-from infra.connected.network import read_network
-from infra.connected.settings import stage_settings
 from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.connected.databases import database_rules
+from infra.deploy.connected.grants import is_read_only, read_grants
+from infra.deploy.connected.network import read_network
+from infra.deploy.connected.settings import stage_settings
 from infra.environments import Environment
 from infra.names import ResourceNames
 from infra.stacks.account_wide import should_create_log_role
@@ -99,7 +99,7 @@ def _require_complete(surveys: list[Survey]) -> None:
 def _polling_usd(settings: EngineSettings, surveys: list[Survey]) -> float:
     usd = sum(monthly_usd(it.account.resources.values()) for it in surveys)
     if settings.cloudwatch is not None:  # The engine and each agent read these metrics themselves.
-        reads = sum(MONTH_S / it.period_s for it in settings.cloudwatch.metric)
+        reads = len(settings.cloudwatch.metric) * MONTH_S / settings.cloudwatch.period_s
         usd += CLOUDWATCH_USD * reads * (settings.agents + 1)
     return usd
 
