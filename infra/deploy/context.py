@@ -16,11 +16,11 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.stream.saved_engines import SavedEngines
 from infra.app import encode_inputs
-from infra.connected.facts import with_account_facts, with_staged_settings
-from infra.connected.selection import STAGED_SETTINGS, remember_selection
 from infra.deploy.assembly import build_of, stacks_of, template_of
 from infra.deploy.cdk import CdkRunner
 from infra.deploy.cloud import LOOPBACK_POLL_S, POLL_S, AwsAccountClient, CloudFailed
+from infra.deploy.connected.facts import with_account_facts, with_staged_settings
+from infra.deploy.connected.selection import STAGED_SETTINGS, remember_selection
 from infra.deploy.formatting import finding_line, progress_line
 from infra.deploy.health.checks import DeploymentUnderCheck, run_health_checks
 from infra.deploy.journal import DeployProgress, DeployRunDirectory, DeployRunStore, write_durably
@@ -33,7 +33,7 @@ from infra.deploy.source import REPOSITORY, SourceRevision, source_of
 from infra.deploy.steps import DeploymentSpec, DeployStepExecutor
 from infra.environments import Environment
 from infra.localaws import find_local_aws, start_local_aws, stop_local_aws
-from infra.operator_key import local_operator_entry
+from infra.operator_key import local_operator_entry, with_first_operators
 from infra.target import WrongTarget, confirm_target, describe_target
 
 __all__ = [
@@ -81,6 +81,7 @@ def open_deployment_context(
     cloud = _cloud(place, variables)
     _verify_account(place, cloud)
     tell(f"target: {describe_target(place)}")
+    place = with_first_operators(place, cloud.outputs)
     rehearsal = ["--unhealthy"] if args.rehearse_bad_update else []
     if place.user_settings is not None and args.verb in ("plan", "apply"):
         tell(f"settings: {place.user_settings}")

@@ -14,7 +14,7 @@ from engine.cli.engine_state import connected_link
 from engine.stream.commands import DisplayedPlan
 from engine.stream.remote import find_remote_engine
 from engine.stream.saved_engines import SavedEngines
-from infra.connected.selection import select_environment
+from infra.deploy.connected.selection import select_environment
 from infra.deploy.context import connect_to_account
 from infra.deploy.journal import DeployRunStore, default_root
 from infra.names import ResourceNames
@@ -138,7 +138,8 @@ async def test_from_connect_to_destroy(sandbox, tmp_path):
         )
     )
     await approve(store)
-    await until(lambda: account.works(Workload.SITE))
+    await until(lambda: any("Resolved" in it for it in sandbox.new_pages()))
+    assert account.works(Workload.SITE)
 
     await replace_task(account)
     assert "orders:2" in await run(

@@ -9,10 +9,10 @@ from engine.core.codec import Malformed
 from engine.integrations.aws.model import Key, Kind, Listed, Resource
 from engine.server.data_dir import fencing
 from infra.account_facts import DatabaseRule
-from infra.connected.databases import database_rules
-from infra.connected.selection import remember_selection, select_environment
-from infra.connected.settings import save_options, stage_settings
-from infra.connected.subnets import choose_subnets
+from infra.deploy.connected.databases import database_rules
+from infra.deploy.connected.selection import remember_selection, select_environment
+from infra.deploy.connected.settings import save_options, stage_settings
+from infra.deploy.connected.subnets import choose_subnets
 from infra.deploy.journal import DeployRunStore
 
 SETTINGS = """
@@ -73,6 +73,16 @@ def test_the_target_comes_from_the_settings_and_outlives_their_file(file):
 
     assert (found.account, found.region, found.profile) == ("111122223333", "eu-west-1", "prod")
     assert not found.emulated
+
+
+def test_another_projects_directory_does_not_select_the_earlier_deployment(file):
+    store, other = DeployRunStore(file.parent, "small"), file.with_name("other.toml")
+    remember_selection(store, select_environment(store, file))
+    other.write_text(SETTINGS.replace("1111", "9999"))
+
+    with pytest.raises(Malformed, match="--config"):
+        select_environment(store, default=other)
+    assert select_environment(store, other).account == "999922223333"
 
 
 def test_settings_of_two_accounts_are_refused(file):

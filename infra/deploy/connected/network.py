@@ -6,8 +6,8 @@ from engine.config.deploy_settings import DeployConfig
 from engine.core.codec import Malformed
 from engine.integrations.aws.operations import Json
 from infra.account_facts import NETWORK_METADATA_KEY, Network
-from infra.connected.subnets import ZONES_WITHOUT_FARGATE, choose_subnets
 from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.connected.subnets import ZONES_WITHOUT_FARGATE, choose_subnets
 from infra.environments import Environment
 from infra.names import ResourceNames
 from infra.target import AwsClient
@@ -37,7 +37,7 @@ def read_network(
         return deployed
     if config.vpc:
         return _existing_vpc(environment, config, cloud.client("ec2"))
-    if not environment.is_single_task:
+    if not (environment.is_single_task or environment.user_settings):
         return Network()
     zones = sorted(
         it["ZoneName"]
@@ -45,6 +45,10 @@ def read_network(
         if it["ZoneName"][:-1] == environment.region
         and it.get("ZoneId") not in ZONES_WITHOUT_FARGATE
     )
+    if environment.must_survive_zone_loss and len(zones) < len(environment.zones):
+        raise Malformed(
+            f"{environment.name} needs {len(environment.zones)} zones, and {environment.region} has {len(zones)}. Deploy dev or small"
+        )
     return Network(zones=tuple(zones[: len(environment.zones)]))
 
 
