@@ -12,6 +12,7 @@ from pathlib import Path
 from engine._compat.settings import FileKind, read_aliased_toml
 from engine.cli.doctor_llm import examine_llm
 from engine.cli.doctor_notify import examine_handover, examine_notify
+from engine.cli.doctor_secrets import examine_secrets
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.config.loader import EngineSettings, read_settings
 from engine.consensus.cluster.bootstrap import agent_roster
@@ -54,6 +55,7 @@ def examine_settings(file: Path, deployment: str = "") -> Iterator[DoctorFinding
         "settings", DoctorStatus.OK, f"{file}: fleet {manifest.name}, {agents} agents"
     )
     yield from _old_names(settings, file)
+    yield from examine_secrets(settings)
     yield from _check_ingest(settings)
     yield from _probe(settings)
     for server in settings.prometheus:

@@ -20,6 +20,7 @@ from infra.deploy.journal import DeployRunStore, default_root
 from infra.names import ResourceNames
 from infra.screens.tunnel import open_tunnel
 from lab.aws_account.account import Workload
+from lab.aws_account.permissions.proof import denied_calls
 from lab.aws_account.product import WARM_S
 from lab.aws_account.sandbox import running_sandbox
 from lab.aws_account.scenarios import SCENARIOS
@@ -124,6 +125,9 @@ async def test_from_connect_to_destroy(sandbox, tmp_path):
     assert await deploy(f"--email oncall@example.com --vpc {sandbox.vpc}") <= {"monitoring"}
     assert inbound_rules(account) == rules
 
+    read_only = store.folder(store.good()).assembly
+    assert denied_calls(read_only, account) == []
+
     await run("connect --aws --yes --no-start --mode ask")
     settings.write_text(settings.read_text() + DATABASE.format(port=account.stores.db_port))
     assert "settings" in await deploy()
@@ -151,6 +155,9 @@ async def test_from_connect_to_destroy(sandbox, tmp_path):
     assert not [
         it for it in stored if it.is_file() and account.stores.password.encode() in it.read_bytes()
     ]
+
+    assert denied_calls(store.folder(store.good()).assembly, account) == []
+    assert "ecs:UpdateService" in {it.operation for it in denied_calls(read_only, account)}
 
     await run("deploy destroy small --confirm small")
     stacks = account.aws("cloudformation").describe_stacks()["Stacks"]

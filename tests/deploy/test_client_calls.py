@@ -9,6 +9,7 @@ from tests.deploy.client_calls import actions_of_role, needed_actions, operation
 
 DEPLOYS = {
     "aoss": {"BatchGetCollection"},
+    "autoscaling": {"DescribeAutoScalingGroups"},
     "bedrock": {"Retrieve", "StartIngestionJob"},
     "cloudformation": {
         "ContinueUpdateRollback",
@@ -30,7 +31,9 @@ DEPLOYS = {
     },
     "cloudwatch": {"DescribeAlarms"},
     "dynamodb": {"DeleteItem", "GetItem", "PutItem"},
+    "ec2": {"DescribeAvailabilityZones", "DescribeLaunchTemplateVersions", "DescribeVpcAttribute"},
     "ecs": {
+        "DescribeTaskDefinition",
         "DescribeServices",
         "DescribeTasks",
         "ListServices",
@@ -38,7 +41,9 @@ DEPLOYS = {
         "StopTask",
         "UpdateService",
     },
+    "iam": {"GetInstanceProfile"},
     "kinesis": {"GetRecords", "GetShardIterator", "PutRecord"},
+    "kms": {"DescribeKey"},
     "lambda": {"InvokeFunction"},
     "s3": {
         "DeleteObject",
@@ -48,7 +53,7 @@ DEPLOYS = {
         "ListBucketVersions",
         "PutObject",
     },
-    "secretsmanager": {"GetSecretValue"},
+    "secretsmanager": {"DescribeSecret", "GetSecretValue"},
     "sns": {"ListSubscriptionsByTopic"},
 }
 """Permissions by service, excluding those for encryption keys and the CDK's own roles."""
