@@ -201,7 +201,7 @@ class CallAnalysis:
                 yield Access("kms:GenerateDataKey", key, context)
 
     def _customer_key(self, action: str, arn: str) -> str:
-        key = ""
+        key: str | None = ""
         if action.startswith(("dynamodb:", "kinesis:", "sns:", "sqs:")) and self.own_prefix in arn:
             return DATA_KEY
         if action == "sns:Publish":
