@@ -14,7 +14,7 @@ class PolicySimulator:
     def __init__(self, iam: Client, principal: str, region: str) -> None:
         self._iam, self.principal, self._region = iam, principal, region
         self._count = 0
-        self.failure = ""
+        self.failure = "the root user has no policies" if principal.endswith(":root") else ""
         """Why some statements were not checked."""
 
     def denied(self, statements: Iterable[Json]) -> dict[str, bool]:
