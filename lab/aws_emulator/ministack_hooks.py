@@ -303,6 +303,34 @@ def require_token(token: str) -> None:
         setattr(module, "_gen_session_token", lambda: token)  # noqa: B010 - modules have no such type
 
 
+def simulate_with_context() -> None:
+    """Make IAM's policy simulator use the request's ``ContextEntries``, which it ignores."""
+    from ministack.core import iam_evaluator
+    from ministack.services import iam
+
+    entries = contextvars.ContextVar[dict[str, str]]("entries")
+    handlers, resolve = iam._IAM_HANDLERS, iam_evaluator._resolve_condition_key  # noqa: SLF001
+    original, field = handlers["SimulatePrincipalPolicy"], iam._p  # noqa: SLF001
+
+    def simulate(request: Properties) -> object:
+        members = (it.removesuffix("Name") for it in request if it.endswith(".ContextKeyName"))
+        token = entries.set(
+            {
+                field(request, f"{it}Name").lower(): field(request, f"{it}Values.member.1")
+                for it in members
+            }
+        )
+        try:
+            return original(request)
+        finally:
+            entries.reset(token)
+
+    handlers["SimulatePrincipalPolicy"] = simulate
+    vars(iam_evaluator)["_resolve_condition_key"] = lambda key, context: (
+        entries.get({}).get(key.lower()) or resolve(key, context)
+    )
+
+
 def keep_services_running() -> None:
     """Start a thread that launches tasks for ECS services that are below their desired count.
 

@@ -10,7 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from engine.cli.doctor_aws import examine_aws_rights
 from engine.cli.engine_state import connected_link
+from engine.cli.finding import DoctorStatus
+from engine.config.loader import read_settings
 from engine.stream.commands import DisplayedPlan
 from engine.stream.remote import find_remote_engine
 from engine.stream.saved_engines import SavedEngines
@@ -132,6 +135,12 @@ async def test_from_connect_to_destroy(sandbox, tmp_path):
     settings.write_text(settings.read_text() + DATABASE.format(port=account.stores.db_port))
     assert "settings" in await deploy()
     await run(f"deploy activate small --port {free_port()}")
+
+    assert [
+        it.status
+        for it in examine_aws_rights(read_settings(settings)[0], "small")
+        if it.status is not DoctorStatus.OPTIONAL
+    ] == [DoctorStatus.OK]
 
     await asyncio.sleep(WARM_S)
     sandbox.new_pages()
