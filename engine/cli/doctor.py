@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.extras import ensure, install_command, missing
+from engine.cli.extras import ensure, install_command, missing, use_downloaded_aws
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.program import INSTALLED
 from engine.cli.renamed_arguments import add_renamed_flag
@@ -85,6 +85,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Run all checks and print the results. Return 1 if something required is missing, otherwise 0."""
+    use_downloaded_aws()
     findings, deployment = [], getattr(args, "deployment", None) or ""
     if deployment and args.config is None:
         raise CommandError("--deployment needs --config FILE", exit_code=2)

@@ -69,7 +69,9 @@ def examine_settings(file: Path, deployment: str = "") -> Iterator[DoctorFinding
         for dial in binding.dial:
             yield asyncio.run(_check_parameter(service, dial))
     yield from (_check_action(it, settings) for it in settings.action)
-    if settings.tell is not None:
+    if (
+        settings.tell is not None and not deployment
+    ):  # `deploy health` checks a deployment's channels.
         yield from examine_notify(settings.tell, rules.handover)
     yield from examine_handover(rules.handover)
     yield from _check_runbooks_and_repository(settings, file)

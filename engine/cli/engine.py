@@ -18,6 +18,7 @@ from engine.cli.component import (
     run_component,
     swarm_size,
 )
+from engine.cli.extras import ensure
 from engine.cli.instance_config import data_dir_for, pending_settings
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.config.loader import prepare, settings_of
@@ -211,6 +212,10 @@ def run(args: argparse.Namespace) -> int:
         return _change_owner(args)
     isolated = _give_up_root(args) if getattr(args, "isolate", False) else None
     paths, size = _prepare_instance(args)
+    if (settings := settings_of(paths)) and (
+        settings.aws or settings.secrets or (settings.tell and settings.tell.sns)
+    ):
+        ensure(("aws",), ("boto3",), install=True)
     prioritize(paths)
     host, port = args.listen
     certificate, key = args.tls_certificate, args.tls_key

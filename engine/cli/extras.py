@@ -147,6 +147,12 @@ def ensure(extras: Iterable[str], packages: Iterable[str], *, install: bool) -> 
         raise CommandError(f"{', '.join(still)} still missing after the installation")
 
 
+def use_downloaded_aws() -> None:
+    """Make boto3 importable if ``--aws`` has downloaded it, for a command whose settings may need it."""
+    with suppress(CommandError, ImportError):
+        ensure(("aws",), ("boto3",), install=False)
+
+
 def _pins_of(extras: Iterable[str]) -> str:
     """Return hash-pinned pip requirements for the optional ``extras``, without the base packages."""
     base = {_name_of(pin) for pin in _pins("base")}

@@ -11,6 +11,7 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli.component import find_instance
+from engine.cli.extras import use_downloaded_aws
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
@@ -186,6 +187,7 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: No channel is configured, or a file is invalid.
     """
+    use_downloaded_aws()
     try:
         if args.test is not None:
             return asyncio.run(_test(_settings(args), args.test))

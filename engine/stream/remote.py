@@ -37,6 +37,8 @@ from engine.stream.wire import (
 
 __all__ = ["NotAdmitted", "RemoteEngine", "find_remote_engine"]
 
+_TUNNEL = re.compile(r"wss://127\.0\.0\.1:871\d")
+"""The local addresses of ``deploy screens``."""
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\r(?!\n)")
 """Terminal control characters. They are removed from replies, because a remote engine is untrusted."""
 REPLY_TIMEOUT_S = 15.0
@@ -145,8 +147,16 @@ class RemoteEngine:
                 f"keys, run {COMMAND} access list on the engine's host"
             ) from None
         except (OSError, InvalidHandshake, InvalidURI, ConnectionClosed, Malformed) as error:
+            is_tunnel = isinstance(error, ConnectionRefusedError) and _TUNNEL.fullmatch(
+                self.known.url
+            )
+            hint = (
+                f". For an engine on AWS, run: {COMMAND} deploy screens ENV --do COMMAND"
+                if is_tunnel
+                else ""
+            )
             raise EngineUnavailable(
-                f"{self.known.url}: {describe_connection_error(error)}"
+                f"{self.known.url}: {describe_connection_error(error)}{hint}"
             ) from None
 
 

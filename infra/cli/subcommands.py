@@ -35,6 +35,7 @@ from infra.deploy.run import (
     DeployStopped,
 )
 from infra.environments import Environment
+from infra.target import WrongTarget
 
 if TYPE_CHECKING:
     from infra.deploy.runner import ApprovalPrompt, DeploymentRequest
@@ -68,7 +69,7 @@ def run_subcommand(args: argparse.Namespace) -> int:
         if args.read_only:
             return _compare(args, place, shelf)
         return _run(args, place, shelf)
-    except (Malformed, ValueError) as error:
+    except (Malformed, ValueError, WrongTarget) as error:
         raise CommandError(str(error)) from None
 
 
@@ -94,6 +95,14 @@ def _environment(args: argparse.Namespace, store: DeployRunStore) -> Environment
         )
     if deploys:
         found = select_environment(store, file)  # Its profile may have been edited.
+    if options.get("vpc"):
+        from engine.config.loader import read_settings
+        from infra.deploy.connected.network import check_vpc
+        from infra.deploy.context import connect_to_account
+
+        check_vpc(
+            found, read_settings(file)[0].deploy, options["vpc"], connect_to_account(found, store)
+        )
     if options:
         save_options(file, options)
     return found
@@ -114,7 +123,6 @@ def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) ->
     from infra.deploy.context import open_deployment_context, stop_emulator
     from infra.deploy.local_lock import DeployLockHeld
     from infra.localaws import LocalAwsFailed
-    from infra.target import WrongTarget
 
     kind = DeployKind(args.verb)
     _validate_request(args, place, shelf, kind)
@@ -251,7 +259,6 @@ def _pause_or_resume(args: argparse.Namespace, place: Environment, shelf: Deploy
     from infra.deploy.context import current_deployment
     from infra.deploy.local_lock import DeployLockHeld
     from infra.environments import DeployApprovalPolicy
-    from infra.target import WrongTarget
 
     pauses = args.verb == "pause"
     if pauses and place.approval is DeployApprovalPolicy.TYPED_NAME and args.confirm != place.name:
@@ -293,7 +300,6 @@ def _pause_or_resume(args: argparse.Namespace, place: Environment, shelf: Deploy
 def _health(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) -> int:
     from infra.deploy.cloud import CloudFailed
     from infra.deploy.context import check_health_and_drift
-    from infra.target import WrongTarget
 
     try:
         report = check_health_and_drift(
@@ -325,7 +331,6 @@ def _compare(args: argparse.Namespace, place: Environment, shelf: DeployRunStore
     from infra.deploy.context import connect_to_account, deployed_source
     from infra.deploy.planning import plan_from_templates
     from infra.operator_key import with_first_operators
-    from infra.target import WrongTarget
 
     try:
         cloud = connect_to_account(place, shelf)

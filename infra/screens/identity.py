@@ -122,6 +122,8 @@ def _operator_name(place: Environment, engines: SavedEngines) -> AuthorId:
             return AuthorId(name)
     if place.starts_emulator:
         return AuthorId(user)
+    if user in place.owner.operators:  # Inviting that name would require revoking its key.
+        user = "NEW_NAME"
     nobody = (
         f". {ACCOUNTS_FILE.name} lists no operators. If the swarm was bootstrapped "
         f"without any, nobody can invite you. In that case add operators = {{ {user} = "

@@ -114,9 +114,10 @@ class Account(ABC):
 
     def _filter_logs(self, request: Request) -> Request:
         """Search for any of several terms, which the emulator cannot."""
+        request = {"startTime": 0, "limit": 10_000, **request}
         group, terms = (
             request["logGroupName"],
-            [it[1:] for it in shlex.split(request["filterPattern"])],
+            [it.removeprefix("?") for it in shlex.split(request.get("filterPattern", "?"))],
         )
         events = self._function_logs.get(group)
         if events is None:

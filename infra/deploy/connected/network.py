@@ -3,10 +3,11 @@
 import msgspec
 
 from engine.config.deploy_settings import DeployConfig
+from engine.core.aws.clients import AWS_ERRORS
 from engine.core.codec import Malformed
 from engine.integrations.aws.operations import Json
 from infra.account_facts import NETWORK_METADATA_KEY, Network
-from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.deploy.connected.subnets import ZONES_WITHOUT_FARGATE, choose_subnets
 from infra.environments import Environment
 from infra.names import ResourceNames
@@ -50,6 +51,16 @@ def read_network(
             f"{environment.name} needs {len(environment.zones)} zones, and {environment.region} has {len(zones)}. Deploy dev or small"
         )
     return Network(zones=tuple(zones[: len(environment.zones)]))
+
+
+def check_vpc(
+    environment: Environment, config: DeployConfig, vpc: str, cloud: AwsAccountClient
+) -> None:
+    """Raise ``Malformed`` or ``ValueError`` unless ``vpc`` can replace the one in the settings."""
+    try:
+        read_network(environment, DeployConfig(vpc=vpc, subnets=config.subnets), cloud)
+    except (CloudFailed, *AWS_ERRORS) as error:
+        raise Malformed(f"{vpc} cannot be read: {error}") from None
 
 
 def _existing_vpc(environment: Environment, config: DeployConfig, ec2: AwsClient) -> Network:

@@ -52,7 +52,7 @@ def choose_subnets(
         )
     raise Malformed(
         f"{vpc} needs subnets with free addresses and a NAT or an internet gateway in at least {zones.start} of its zones. "
-        "If other subnets can reach AWS's services, list them as subnets in [deploy]"
+        "If other subnets can reach AWS's services, set vpc and subnets in [deploy]"
     )
 
 

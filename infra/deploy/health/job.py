@@ -25,6 +25,10 @@ NEXT_HEARTBEAT_S, MIN_POLL_S = 2 * HEARTBEAT_INTERVAL_S, 0.5
 Judge = Callable[[DeployCheckContext, DeploymentReport], DeployCheckObservation]
 
 
+class _ChannelFailedError(DeployCheckFailed):
+    """A channel has failed its test, as opposed to not having been tested yet."""
+
+
 def job_checks() -> tuple[DeployHealthCheck, ...]:
     """Return the checks, which share one deadline."""
     deadline_s = time.monotonic() + START_S
@@ -60,7 +64,9 @@ def _await_verdict(
         time.sleep(max(MIN_POLL_S, context.cloud.poll_s))
         try:
             return judge(context, _new_report(context, earlier))
-        except DeployCheckFailed:
+        except DeployCheckFailed as error:
+            if isinstance(error, _ChannelFailedError):  # Real pages fail meanwhile too.
+                deadline_s = min(deadline_s, time.monotonic() + NEXT_HEARTBEAT_S)
             if time.monotonic() > deadline_s:
                 raise
 
@@ -111,7 +117,8 @@ def judge_paging(context: DeployCheckContext, report: DeploymentReport) -> Deplo
     for name in report.channels:
         if name not in report.delivered_ms:
             why = report.undelivered.get(name, "the notifier has reported no result")
-            raise DeployCheckFailed(f"the test notification to {name} was not delivered: {why}")
+            failure = _ChannelFailedError if name in report.undelivered else DeployCheckFailed
+            raise failure(f"the test notification to {name} was not delivered: {why}")
     at = datetime.fromtimestamp(min(report.delivered_ms.values()) / 1_000, UTC)
     evidence = f"{', '.join(report.channels)} accepted a test notification on {at:%Y-%m-%d %H:%M}Z"
     return _observed(evidence, *report.notifier_problems, *_subscription_problems(context))
