@@ -64,7 +64,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         ),
     )
     parser.add_argument(
-        "--deployment",
+        "--environment",
+        dest="deployment",
         metavar="ENV",
         help="check the AWS rights of this deployed environment, such as small, for the resources in --config (default: your own rights)",
     )
@@ -88,7 +89,7 @@ def run(args: argparse.Namespace) -> int:
     use_downloaded_aws()
     findings, deployment = [], getattr(args, "deployment", None) or ""
     if deployment and args.config is None:
-        raise CommandError("--deployment needs --config FILE", exit_code=2)
+        raise CommandError("--environment needs --config FILE", exit_code=2)
     for finding in _all_findings(args.config, args.run_dir, deployment):
         findings.append(finding)
         print(format_finding(finding, plain=args.plain), flush=True)

@@ -112,7 +112,7 @@ class _RightsCheck:
         except clients.AWS_ERRORS as error:
             if clients.error_code(error) == "NoSuchEntity":
                 raise Malformed(
-                    f"account {account} has no role {name}. Check --deployment"
+                    f"account {account} has no role {name}. Check --environment"
                 ) from None
             return {"Arn": f"arn:{partition}:iam::{account}:role/{name}"}
 

@@ -90,12 +90,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         f"(default: {DEFAULT_SETTINGS_FILE}, else the instance's settings file)",
     )
     add_engine_arguments(parser)
+    parser.set_defaults(connect=None)
 
 
 def add_show_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``fleet show``."""
     add_engine_arguments(parser)
-    parser.set_defaults(word=None, file=None, name=None, config=None)
+    parser.set_defaults(word=None, file=None, name=None, config=None, connect=None)
 
 
 def add_set_arguments(parser: argparse.ArgumentParser) -> None:
@@ -145,6 +146,7 @@ def _add_change_arguments(
     parser.add_argument("--config", type=Path, metavar="FILE", help=config)
     if word == "set":
         add_engine_arguments(parser)
+        parser.set_defaults(connect=None)
     else:
         add_optional_data_dir(parser)
     parser.set_defaults(word=word)
@@ -156,7 +158,7 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: The file is invalid, the engine does not respond, or the change is rejected.
     """
-    args.connect = getattr(args, "connect", "")
+    args.connect = getattr(args, "connect", None) or ""
     if args.connect and args.word not in (None, "set"):
         raise CommandError(
             f"'fleet {args.word}' does not accept --connect. Run it on the engine's host",

@@ -20,7 +20,18 @@ SCRIPTS = Path(sysconfig.get_path("scripts"))
 PINS = tuple(f"requirements/{name}.txt" for name in ("aws", "base", "shop"))
 IMAGE = ("Dockerfile", ".dockerignore", *PINS)
 """Files needed to build the container image, also from an installed copy."""
-PACKED = ("assets", "chaos", "controlroom", "engine", "infra", "lab", "main.py", "py.typed", *IMAGE)
+PACKED = (
+    "assets",
+    "chaos",
+    "controlroom",
+    "engine",
+    "infra",
+    "lab",
+    "main.py",
+    "py.typed",
+    "requirements/deploy.txt",
+    *IMAGE,
+)
 STORY = [
     "automation: low auto, medium auto, high auto (auto for all risks: a drill)",
     "Incident 1 of 3: a crash",
