@@ -309,7 +309,9 @@ def simulate_with_context() -> None:
     from ministack.services import iam
 
     entries = contextvars.ContextVar[dict[str, str]]("entries")
-    handlers, resolve = iam._IAM_HANDLERS, iam_evaluator._resolve_condition_key  # noqa: SLF001
+    handlers: Any = iam._IAM_HANDLERS  # noqa: SLF001
+    evaluator: Any = iam_evaluator
+    resolve = evaluator._resolve_condition_key  # noqa: SLF001
     original, field = handlers["SimulatePrincipalPolicy"], iam._p  # noqa: SLF001
 
     def simulate(request: Properties) -> object:
@@ -326,7 +328,7 @@ def simulate_with_context() -> None:
             entries.reset(token)
 
     handlers["SimulatePrincipalPolicy"] = simulate
-    vars(iam_evaluator)["_resolve_condition_key"] = lambda key, context: (
+    evaluator._resolve_condition_key = lambda key, context: (  # noqa: SLF001
         entries.get({}).get(key.lower()) or resolve(key, context)
     )
 
