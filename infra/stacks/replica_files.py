@@ -91,7 +91,7 @@ def build_files(
         encrypted=True,
         kms_key=security.key,
         enable_automatic_backups=True,
-        # Elastic throughput bills each small write. One task stays below the free baseline of 1 MiB/s.
+        # Elastic throughput bills each small write. Bursting is free, with a baseline of 1 MiB/s.
         throughput_mode=efs.ThroughputMode.BURSTING
         if part.environment.is_single_task
         else efs.ThroughputMode.ELASTIC,

@@ -20,7 +20,7 @@ from infra.deploy.pause_plan import PauseState, pause_state_of
 from infra.deploy.run import DeployCheckVerdict
 
 START_S = 300.0
-"""How long all checks together wait. The first poll of 200 resources takes minutes."""
+"""How long all checks together wait. The call budget slows the first poll of a large account."""
 NEXT_HEARTBEAT_S, MIN_POLL_S = 2 * HEARTBEAT_INTERVAL_S, 0.5
 Judge = Callable[[DeployCheckContext, DeploymentReport], DeployCheckObservation]
 
