@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Callable, Iterator
-from typing import Any
 from urllib.parse import parse_qsl
 
 import msgspec
@@ -15,9 +14,8 @@ from engine.core.redaction import redact_output
 from engine.core.secret_forms import mask_credentials, mask_token_formats
 from engine.core.secret_names import holds_credential, is_secret_name
 from engine.notify.secrets import required_secrets, variable_of
+from infra.account_facts import Statement
 from infra.target import AwsClient
-
-Statement = dict[str, Any]
 
 _USES: dict[str, tuple[SecretUse, ...]] = {
     "engine": ("notify", "llm", "mcp", "ingest"),
