@@ -45,11 +45,13 @@ class ScheduledRevert(msgspec.Struct, frozen=True):
     """When to revert the change, in Unix milliseconds."""
 
 
-class StoredService(msgspec.Struct, frozen=True):
+class StoredService(msgspec.Struct, frozen=True, omit_defaults=True):
     """The stored state of one service: its latest process instance and its release history."""
 
     run: KnownInstance
     changes: tuple[ReleaseChange, ...]
+    is_from_fix: bool = False
+    """Whether a fix started that instance."""
 
 
 _SCHEMA = """

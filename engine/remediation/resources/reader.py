@@ -12,7 +12,13 @@ from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, Service
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.aws.bindings import AwsInstance
 from engine.core.clock import Clock
-from engine.core.lifecycle import ActionHold, LifecycleTracking, OrchestratorPhase, ProcessLifecycle
+from engine.core.lifecycle import (
+    ActionHold,
+    LifecycleTracking,
+    OrchestratorPhase,
+    ProcessLifecycle,
+    Who,
+)
 from engine.core.lifecycle import track_lifecycle as follow_life
 from engine.core.process.exit_watch import ExitWatch
 from engine.core.process.scheduler import current_scheduler
@@ -292,9 +298,12 @@ class ServiceStateReader:
         self._tries[service], seen = track_crash_loop(self._tries.get(service), seen, now_ms)
         if seen.phase is OrchestratorPhase.RETRYING and self._is_in_the_way(service):
             seen = replace(seen, phase=OrchestratorPhase.NONE)
-        self._courses[service], events = follow_life(
+        course, events = follow_life(
             service, self._courses.get(service), seen, now_ms, ours=service in self._ours
         )
+        if service not in self._courses and self._is_from_earlier_fix(service, seen):
+            course = replace(course, life=replace(course.life, by=Who.SWARM))
+        self._courses[service] = course
         for it in events:
             log.info("life", service=service, what=it.what, by=it.by, at_ms=it.at_ms)
         # If an upgrade has just stopped the service, it must be reported together with the stop.
@@ -306,6 +315,13 @@ class ServiceStateReader:
         if before is None or replace(before, uses=status.uses) != status:
             self.on_change()
         return status
+
+    def _is_from_earlier_fix(self, service: str, seen: ObservedState) -> bool:
+        """Check whether a fix started the running instance before this reader was created."""
+        stored = self._known.get(service)
+        if stored is None or not (stored.is_from_fix and seen.alive):
+            return False
+        return (stored.run.run, stored.run.release) == (seen.run, seen.release)
 
     def _is_in_the_way(self, service: str) -> bool:
         """Check whether leftover processes keep a service from restarting by itself.
@@ -323,7 +339,9 @@ class ServiceStateReader:
         run = AwsInstance(known.run, instance_id_of(known, binding), known.alive)
         self._releases.begin_with(service, seen.past)
         status = self._releases.status(service, run, now_ms, seen.exit)
-        remembered = StoredService(known, status.changes)
+        remembered = StoredService(
+            known, status.changes, self._courses[service].life.by is Who.SWARM
+        )
         if remembered != before:
             self._known[service] = remembered
             try:
