@@ -145,13 +145,29 @@ class _RightsCheck:
         prefixes = {it: _PREFIXES.get(it, it.value) for it in Kind}
         for key, name in names.items():
             others = set(prefixes.values()) - {prefixes[key.kind]}
-            if own := [it for it in denied if it.partition(":")[0] not in others]:
-                self._add(name, f"cannot be read completely: {_lacks(reader, own)}", self._remedy)
+            if own := {it: denied[it] for it in denied if it.partition(":")[0] not in others}:
+                self._add_denial(name, f"cannot be read completely: {_lacks(reader, own)}", own)
+
+    def _add_denial(
+        self, name: str, problem: str, denied: Mapping[str, bool], why: str = ""
+    ) -> None:
+        if any(denied.values()):
+            self._add(
+                name, f"{problem} (IAM's simulator finds a Deny, a permissions boundary or an SCP)"
+            )
+        else:
+            self._add(name, problem + why, self._remedy)
 
     def _examine_resource(self, name: str, resource: Resource) -> None:
         if resource.is_ignored:
             self._add(name, f"never fixed: tagged {IGNORE_TAG}=true", status=DoctorStatus.OPTIONAL)
             return
+        if resource.has_encrypted_variables and (self._deployment or not resource.variables):
+            self._add(
+                name,
+                "its variables, and the dependencies in them, cannot be read without its KMS key",
+                "allow kms:Decrypt for the monitoring roles in that key's policy",
+            )
         if resource.key.kind is Kind.FUNCTION and resource.setting("code"):
             self._add(
                 name,
@@ -203,12 +219,10 @@ class _RightsCheck:
                 name, "cannot be fixed: the deployment is read-only", fix, DoctorStatus.OPTIONAL
             )
         elif denied := self._fixer.denied(needed):
-            problem = f"cannot be fixed: {_lacks(self._fixer, denied)}"
-            if any(denied.values()):
-                self._add(name, f"{problem} (a Deny, a permissions boundary or an SCP applies)")
-            else:
-                why = " (joined or changed after the deployment)" if self._deployment else ""
-                self._add(name, problem + why, self._remedy)
+            why = " (joined or changed after the deployment)" if self._deployment else ""
+            self._add_denial(name, f"cannot be fixed: {_lacks(self._fixer, denied)}", denied, why)
+        elif self._fixer.failure:
+            self._add(name, "the rights for fixes were not checked")
 
     def findings(self) -> Iterator[DoctorFinding]:
         """Yield one line for each problem, and each remedy only once."""
@@ -225,7 +239,7 @@ class _RightsCheck:
             yield DoctorFinding(
                 _NAME,
                 DoctorStatus.OK,
-                f"{subject}: no {'other ' * bool(self._problems)}right is missing",
+                f"{subject}: no {'other ' * bool(self._problems)}right to read or fix a resource is missing",
             )
 
 

@@ -257,6 +257,8 @@ class Resource(msgspec.Struct, frozen=True, kw_only=True):
     """By a setting's name, when a recent poll has seen it change."""
     has_moving_image: bool = False
     """Whether a new deployment of the same definition may pull other code."""
+    has_encrypted_variables: bool = False
+    """Whether only the users of a customer-managed KMS key can read its variables."""
     is_paced: bool = False
     """Whether it may throttle all new calls for a whole minute while it works on earlier ones."""
     is_complete: bool = True

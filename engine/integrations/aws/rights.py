@@ -3,6 +3,7 @@
 import json
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
+from engine.core.types import ChangeKind
 from engine.integrations.aws.binding import AwsResource
 from engine.integrations.aws.model import Kind, Resource
 from engine.integrations.aws.operations import READS, Call, Json, iam_action
@@ -35,10 +36,20 @@ def read_policy() -> Json:
 
 def fix_policies(resources: Sequence[Resource]) -> list[Json]:
     """Return the policy for fixes, in as many parts as IAM's limit on the size requires."""
-    policy, half = fix_policy(resources), len(resources) // 2
-    if half and policy_chars(policy["Statement"]) > MAX_POLICY_CHARS:
+    statements, half = fix_policy(resources)["Statement"], len(resources) // 2
+    if half and policy_chars(statements) > MAX_POLICY_CHARS:
         return fix_policies(resources[:half]) + fix_policies(resources[half:])
-    return [policy] if policy["Statement"] else []
+    return packed_policies(part for it in statements for part in _split(it))
+
+
+def _split(statement: Json) -> list[Json]:
+    """Split a statement with more resources than fit into one policy."""
+    arns = statement["Resource"]
+    if not (half := len(arns) // 2) or policy_chars([statement]) <= MAX_POLICY_CHARS:
+        return [statement]
+    return [
+        it for part in (arns[:half], arns[half:]) for it in _split({**statement, "Resource": part})
+    ]
 
 
 def fix_policy(resources: Iterable[Resource]) -> Json:
@@ -48,7 +59,7 @@ def fix_policy(resources: Iterable[Resource]) -> Json:
     for it in resources:
         for action, arn in _grants(it):
             targets.setdefault(action, set()).add(arn)
-        roles.update(it.passed_roles)
+        roles.update(() if _has_foreign_releases(it) else it.passed_roles)
         mapped.update((it.arn, f"{it.arn}:*") if it.consumed else ())
     actions: dict[frozenset[str], list[str]] = {}
     for action, arns in sorted(targets.items()):
@@ -62,7 +73,9 @@ def fix_policy(resources: Iterable[Resource]) -> Json:
 
 def pass_role_statements(roles: Collection[str], service: str) -> list[Json]:
     """Return the right to pass ``roles`` to only one service, such as ``ec2``."""
-    only = {"StringEquals": {"iam:PassedToService": f"{service}.amazonaws.com"}}
+    # AWS's minimum policy for CodePipeline's ECS action, which makes the same calls, names both.
+    names = (service, "ecs") if service == "ecs-tasks" else (service,)
+    only = {"StringEquals": {"iam:PassedToService": [f"{it}.amazonaws.com" for it in names]}}
     return [{**_allow(["iam:PassRole"], roles), "Condition": only}] if roles else []
 
 
@@ -106,6 +119,11 @@ def policy_chars(statements: Sequence[Json]) -> int:
     return len(json.dumps(_policy(statements), separators=(",", ":")))
 
 
+def _has_foreign_releases(resource: Resource) -> bool:
+    """Check whether a controller such as CodeDeploy makes the releases, so that no fix does."""
+    return any(not it.is_restorable for it in resource.settings if it.kind is ChangeKind.RELEASE)
+
+
 def _grants(resource: Resource) -> Iterator[tuple[str, str]]:
     """Yield the actions of a resource's fixes, each with the ARN that it needs."""
     calls = [call for it in resource.settings if it.is_restorable for call in it.calls]
@@ -113,7 +131,11 @@ def _grants(resource: Resource) -> Iterator[tuple[str, str]]:
         cluster = resource.key.name.partition("/")[0]
         yield "ecs:StopTask", f"{resource.arn.partition(':service/')[0]}:task/{cluster}/*"
         family = resource.rollout.release.partition(":")[0]
-        for it in ("ecs:RegisterTaskDefinition", "ecs:TagResource"):
+        for it in (
+            ()
+            if _has_foreign_releases(resource)
+            else ("ecs:RegisterTaskDefinition", "ecs:TagResource")
+        ):
             yield it, f"{resource.arn.partition(':service/')[0]}:task-definition/{family}:*"
     elif resource.key.kind is Kind.FUNCTION:
         calls += (Call(f"lambda:{it}FunctionConcurrency", {}) for it in ("Put", "Delete"))

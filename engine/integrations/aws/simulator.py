@@ -5,7 +5,8 @@ from collections.abc import Iterable
 from engine.core.aws.clients import AWS_ERRORS, Client, error_code
 from engine.integrations.aws.operations import Json
 
-MAX_SIMULATIONS = 500
+MAX_SIMULATIONS = 3_000
+"""Enough for 500 ECS services."""
 
 
 class PolicySimulator:
@@ -53,6 +54,10 @@ class PolicySimulator:
                 ],
             )
         except AWS_ERRORS as error:
+            if error_code(error) == "InvalidInput" and statement["Action"][1:]:
+                # IAM does not simulate all combinations of actions in one call.
+                single = ({**statement, "Action": [it]} for it in statement["Action"])
+                return [it for each in single for it in self._simulate(each, pattern)]
             self.failure = f"iam:SimulatePrincipalPolicy failed ({error_code(error)})"
             return []
         return list(found["EvaluationResults"])

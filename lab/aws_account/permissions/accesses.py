@@ -137,7 +137,8 @@ class CallAnalysis:
                 "taskDefinition"
             ]
         for role in filter(None, map(definition.get, ("taskRoleArn", "executionRoleArn"))):
-            yield Access("iam:PassRole", role, {"iam:PassedToService": "ecs-tasks.amazonaws.com"})
+            for service in ("ecs-tasks.amazonaws.com", "ecs.amazonaws.com"):
+                yield Access("iam:PassRole", role, {"iam:PassedToService": service})
 
     def _launch(self, request: Request) -> Iterator[Access]:
         """Yield what Auto Scaling checks when a group gets a launch template.

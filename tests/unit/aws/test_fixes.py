@@ -181,6 +181,24 @@ def test_the_policies_of_many_resources_fit_into_iam(account):
     assert all(f'"{it.arn}"' in "".join(texts) for it in many)
 
 
+def test_the_policies_of_a_balancer_with_many_rules_fit_into_iam(account):
+    resource = next(it for it in account.survey().account.resources.values() if it.entries)
+    calls = [Call("elbv2:ModifyRule", {"RuleArn": f"{resource.arn}/{it:032}"}) for it in range(100)]
+    settings = [replace(resource.settings[0], calls=calls, is_restorable=True)]
+    texts = [
+        json.dumps(it, separators=(",", ":"))
+        for it in fix_policies([replace(resource, settings=settings)])
+    ]
+    assert max(map(len, texts)) <= 6_144
+    assert all(it.parameters["RuleArn"] in "".join(texts) for it in calls)
+
+
+def test_a_service_of_codedeploy_gets_no_right_to_run_other_code(account):
+    account.service["deploymentController"] = {"type": "CODE_DEPLOY"}
+    found = actions(fix_policy([account.survey().account.resources[ORDERS]]))
+    assert found.isdisjoint({"iam:PassRole", "ecs:RegisterTaskDefinition"})
+
+
 async def test_a_copy_that_stays_behind_is_reported(connected, undo):
     connected.definition_status, connected.errors = (
         "INACTIVE",

@@ -94,6 +94,7 @@ def read(api: Reader, key: Key, _peers: Sequence[Key]) -> Resource | None:
         subnets=tuple(network.get("SubnetIds", ())),
         consumed=tuple(it.get("EventSourceArn", "") for it in mappings),
         variables=_variables(live),
+        has_encrypted_variables=bool(live.get("KMSKeyArn") and live.get("Environment")),
         role=live.get("Role", ""),
         is_paced=live.get("Timeout", 0) > 60
         and (limit or {}).get("ReservedConcurrentExecutions") != 0,
