@@ -11,6 +11,7 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli.component import find_instance
+from engine.cli.engine_selection import add_connect, run_remotely
 from engine.cli.extras import use_downloaded_aws
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
@@ -114,6 +115,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def add_status_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``notify status``."""
+    _add_instance_arguments(parser)
+    add_connect(parser)
+
+
+def _add_instance_arguments(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(test=None, appoint=False, link=None, days=30, config=None)
     add_renamed_flag(
         parser,
@@ -130,7 +136,7 @@ def add_status_arguments(parser: argparse.ArgumentParser) -> None:
 
 def add_test_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``notify test``."""
-    add_status_arguments(parser)
+    _add_instance_arguments(parser)
     parser.add_argument(
         "test",
         nargs="?",
@@ -154,7 +160,7 @@ def add_test_arguments(parser: argparse.ArgumentParser) -> None:
 
 def add_link_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``notify link``."""
-    add_status_arguments(parser)
+    _add_instance_arguments(parser)
     parser.add_argument(
         "link",
         metavar="NAME",
@@ -177,7 +183,7 @@ def add_link_arguments(parser: argparse.ArgumentParser) -> None:
 
 def add_authorize_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``notify authorize``."""
-    add_status_arguments(parser)
+    _add_instance_arguments(parser)
     parser.set_defaults(appoint=True)
 
 
@@ -187,6 +193,8 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: No channel is configured, or a file is invalid.
     """
+    if "connect" in args and (code := run_remotely(args)) is not None:
+        return code
     use_downloaded_aws()
     try:
         if args.test is not None:

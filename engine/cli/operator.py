@@ -6,6 +6,7 @@ the public key from the log.
 """
 
 import argparse
+import os
 import secrets
 import shlex
 from collections.abc import Iterator
@@ -36,7 +37,7 @@ from engine.core.types import (
     OperatorRole,
 )
 from engine.stream.commands import fingerprint
-from engine.stream.invitation import OperatorInvitation
+from engine.stream.invitation import TUNNEL_VARIABLE, OperatorInvitation
 from engine.stream.remote import RemoteEngine
 from engine.stream.saved_engines import NAME_RULE, is_name
 
@@ -211,7 +212,9 @@ async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
         name, at, asking.operator.cluster, standing.fleet.name, once.seed, until_ms, certificate
     )
     _print_line(f"Run this command on {name}'s machine before {_clock(until_ms)}:")
-    _print_line(f"\n  {PACKAGE} access accept {shlex.quote(invitation.word)}\n")
+    tunnel = os.environ.get(TUNNEL_VARIABLE)
+    command = f"deploy screens {tunnel} --accept" if tunnel else "access accept"
+    _print_line(f"\n  {PACKAGE} {command} {shlex.quote(invitation.word)}\n")
     _print_line(f"If {PACKAGE} is not installed there: {remote_install_hint()}")
     _print_line(f"After that, {name} may {ROLE_DESCRIPTIONS[duty]}.")
     _print_line(f"The invitation works once, for anyone who has it. Send it to {name} privately.")

@@ -17,9 +17,11 @@ __all__ = ["OperatorInvitation", "address_of", "read_invitation"]
 
 MAX_LENGTH = 1_024
 _INVITATION = re.compile(r"([^@/]+)@([^@/]+)/([A-Za-z0-9_-]+)")
-_COMMAND = re.compile(r"\s*(?:\S+\s+)*?(?:join|accept)\s+(?=\S+@)")
+_COMMAND = re.compile(r"\s*(?:\S+\s+)*?(?:join|(?:--)?accept)\s+(?=\S+@)")
 """The command in front of the invitation, which is removed if the user pastes the whole line."""
 PRINTED_BY = f"{COMMAND} access invite"
+TUNNEL_VARIABLE = "IC_TUNNEL_ENVIRONMENT"
+"""Names the AWS environment to whose engine ``deploy screens`` has opened a tunnel."""
 
 
 class _Code(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):

@@ -48,6 +48,7 @@ REMOTE_QUERIES: Mapping[tuple[str, ...], Mapping[str, str]] = {
     ("incident", "show"): {"--json": _FLAG, "--utc": _FLAG},
     ("incident", "investigate"): {"--background": _FLAG, "--fallback-model": _FLAG},
     ("incident", "export"): {"--format": _ANY, "--utc": _FLAG},
+    ("notify", "status"): {},
     ("report",): {"--day": _FLAG, "--format": _ANY, "--since": _ANY, "--week": _FLAG},
     ("runbook",): {**_FIND, "--json": _FLAG, "--most": _ANY},
 }

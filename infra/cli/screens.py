@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import shlex
 import signal
 import socket
@@ -15,6 +16,7 @@ from engine.cli import CommandError
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.signing import KeyFileError
+from engine.stream.invitation import TUNNEL_VARIABLE
 from engine.stream.saved_engines import SavedEngines
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.deploy.connected.selection import STAGED_SETTINGS
@@ -90,6 +92,7 @@ def _connect(
         else [_client_command(args)]
     )
     _require_free_port(port, names.prefix)
+    os.environ[TUNNEL_VARIABLE] = place.name
     _exit_on_signal()
     with open_tunnel(cloud, names, port, shelf.make().path / f"tunnel-{port}.log", _print_line):
         if args.accept and (

@@ -128,6 +128,19 @@ def test_an_installed_copy_fetches_what_is_missing_once_and_leaves_its_environme
     ensure(["shop"], ["little_thing"], install=False)
 
 
+def test_a_later_command_finds_the_packages_that_aws_has_downloaded(pinned, monkeypatch):
+    (extras.PINS / "shop.txt").rename(extras.PINS / "aws.txt")
+    monkeypatch.setattr(extras, "missing", lambda _: missing(["little_thing"]))
+    extras.use_downloaded_aws()
+    assert missing(["little_thing"])
+    ensure(["aws"], ["little_thing"], install=True)
+    sys.path.pop()
+
+    extras.use_downloaded_aws()
+
+    assert not missing(["little_thing"])
+
+
 def test_an_unreachable_index_is_reported_and_leaves_no_partial_install(pinned: Path) -> None:
     pinned.unlink()
 
