@@ -68,6 +68,10 @@ class StartupCheck:
             name = f"test-{digest_of('message', f'{deployment} {channel}'.encode()).hex()[:16]}"
             self._records.setdefault(name, _TestRecord(channel))
             self._current.append(name)
+        for name, record in self._records.items():
+            if name not in self._current and not record.delivered_ms and not record.is_open:
+                # Its deployment was rolled back. If a person applies it again, the test is repeated.
+                self._records[name] = _TestRecord(record.channel)
 
     @property
     def results(self) -> tuple[ChannelTest, ...]:
@@ -76,6 +80,8 @@ class StartupCheck:
 
     async def run(self) -> None:
         """Return when every test has ended and every test alert is resolved."""
+        if self._records:
+            self._save()
         async with asyncio.TaskGroup() as tasks:
             for name, record in self._records.items():
                 if record.channel in self._channels:

@@ -63,6 +63,11 @@ def test_unconfirmed_attempts_are_limited_and_reveal_nothing(tmp_path: Path) -> 
     assert len(channel.sent) == MAX_UNCONFIRMED
 
 
+def test_a_failed_test_is_repeated_if_its_deployment_is_applied_after_a_rollback(tmp_path):
+    channel = ScriptedChannel(tmp_path, "sns", None, *[ValueError()] * MAX_UNCONFIRMED)
+    assert [bool(channel.run(it)[0].delivered_ms) for it in "abab"] == [True, False, True, True]
+
+
 def test_failing_command_is_not_run_forever(tmp_path: Path) -> None:
     channel = ScriptedChannel(
         tmp_path, "command", *[DeliveryError("1", may_have_arrived=True)] * 20
