@@ -71,3 +71,5 @@ class AccountFacts(msgspec.Struct, frozen=True):
     notes: tuple[PlanNote, ...] = ()
     notify_digest: str = ""
     """A value that changes whenever the channels must be tested again."""
+    paging_topic: str = ""
+    """The ARN of the user's own topic for pages, if it is in the same account and region."""

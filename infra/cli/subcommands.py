@@ -363,7 +363,10 @@ def _history(args: argparse.Namespace, shelf: DeployRunStore) -> int:
     for folder, run in runs:
         print(run_line(run, began_at(folder)))
     if not runs:
-        print(f"no deployment runs yet; start one with {COMMAND} deploy apply {shelf.environment}")
+        print(
+            f"no deployment has run from this machine. Start one with {COMMAND} deploy apply {shelf.environment}, "
+            f"or check an existing one with {COMMAND} deploy health {shelf.environment}"
+        )
     if args.json is not None:
         _write_json(args.json, [run for _, run in runs])
     return 0

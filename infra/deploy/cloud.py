@@ -312,10 +312,11 @@ class AwsAccountClient:
 
     # --- alarms and drift -------------------------------------------------------------------------
 
-    def ringing(self, prefix: str) -> tuple[list[str], int]:
+    def ringing(self, prefix: str, since_ms: int = 0) -> tuple[list[str], int]:
         """Return the names of the firing CloudWatch alarms, and the total number of alarms.
 
-        Only alarms whose names start with ``prefix`` are included.
+        Only alarms whose names start with ``prefix`` are included. An alarm that began to fire
+        before ``since_ms`` is counted, but not named.
         """
         ringing, count = [], 0
         try:
@@ -326,7 +327,11 @@ class AwsAccountClient:
             ):
                 for alarm in (*page.get("MetricAlarms", ()), *page.get("CompositeAlarms", ())):
                     count += 1
-                    if alarm["StateValue"] == "ALARM":
+                    began = alarm.get("StateTransitionedTimestamp") or alarm.get(
+                        "StateUpdatedTimestamp"
+                    )
+                    is_new = began is None or began.timestamp() >= since_ms // 1_000
+                    if alarm["StateValue"] == "ALARM" and is_new:
                         ringing.append(alarm["AlarmName"])
         except (ClientError, BotoCoreError) as error:
             raise CloudFailed(f"alarms: {error}") from None

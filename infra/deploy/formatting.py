@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from engine.incidents.postmortem.escaping import plain
+from engine.platforms.discovered import pluralize
 from infra.deploy.journal import DeployProgress
 from infra.deploy.plan import (
     CostItem,
@@ -82,7 +83,7 @@ def transition_line(before: DeployRunState, after: DeployRunState) -> str:
     """Format a deployment run's transition from one phase to the next."""
     said = f"run {after.number}: {before.phase.value} → {after.phase.value}"
     if after.phase is DeployPhase.APPROVAL:
-        return f"{said}, plan {after.plan[:SHORT_DIGEST_LENGTH]}, {after.changes} changes, {after.dangers} dangers"
+        return f"{said}, plan {after.plan[:SHORT_DIGEST_LENGTH]}, {pluralize(after.changes, 'change')}, {pluralize(after.dangers, 'danger')}"
     if after.reason and after.reason != before.reason:
         remedy = f"; {after.remedy}" if after.remedy else ""
         return f"{said}: {after.reason}{remedy}"
@@ -112,7 +113,7 @@ def plan_lines(plan: DeployPlan, digest: str) -> list[str]:
         lines += [f"  {_change_line(change)}" for change in stack.changes]
     if plan.hazards:
         lines.append(
-            f"hazards  {plan.at(HazardLevel.DANGER)} dangers, {plan.at(HazardLevel.WARNING)} warnings"
+            f"hazards  {pluralize(plan.at(HazardLevel.DANGER), 'danger')}, {pluralize(plan.at(HazardLevel.WARNING), 'warning')}"
         )
         for hazard in plan.hazards:
             where = ".".join(filter(None, (hazard.stack, hazard.resource)))
@@ -135,8 +136,7 @@ def cost_lines(cost: IdleCostEstimate) -> list[str]:
     if cost.parts:
         lines.append(f"  {'USD':>8} {'paused':>8}")
         lines += [
-            f"  {part.usd:>8.2f} {part.paused_usd:>8.2f}  {part.count} {part.what}"
-            for part in cost.parts
+            f"  {part.usd:>8.2f} {part.paused_usd:>8.2f}  {_quantity(part)}" for part in cost.parts
         ]
         lines.append(f"  {cost.after_usd:>8.2f} {cost.paused_usd:>8.2f}  total per idle month")
     if cost.used:
@@ -144,12 +144,17 @@ def cost_lines(cost: IdleCostEstimate) -> list[str]:
     return lines
 
 
+def _quantity(part: CostItem) -> str:
+    singular = part.what.replace("addresses", "address").removesuffix("s")
+    return f"{part.count} {singular if part.count == 1 else part.what}"
+
+
 def paused_cost_lines(parts: Sequence[CostItem]) -> list[str]:
     """Format the monthly cost of a paused environment, with its breakdown."""
     left = [part for part in parts if part.paused_usd]
     total = sum(part.paused_usd for part in left)
     lines = [f"the remaining resources cost {total:.0f} USD a month on AWS at list price"]
-    return lines + [f"  {part.paused_usd:>8.2f}  {part.count} {part.what}" for part in left]
+    return lines + [f"  {part.paused_usd:>8.2f}  {_quantity(part)}" for part in left]
 
 
 def _change_line(change: PlannedResourceChange) -> str:

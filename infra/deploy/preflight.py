@@ -20,6 +20,7 @@ from infra.deploy.source import REPOSITORY, SourceRevision
 from infra.environments import Environment
 from infra.llm_access import geography_problem
 from infra.names import ResourceNames
+from infra.secret_access import secret_problems
 from infra.stacks.account_wide import account_settings_problem
 from infra.target import WrongTarget, confirm_target
 from infra.tools import cdk_version, node_binary
@@ -203,6 +204,9 @@ def _check_swarm_settings(ground: PreflightContext) -> PreflightResult:
     file = (
         ground.environment.user_settings or f"assets/watched/{ground.environment.name}/swarm.toml"
     )
+    if problems := secret_problems(read_settings(ground.environment.settings_file)[0]):
+        # Earlier releases deployed such settings from a checkout, so they are not refused.
+        return DeployCheckVerdict.DEGRADED, f"{file} is built into the image: {'; '.join(problems)}"
     return DeployCheckVerdict.OK, f"{file} is valid"
 
 

@@ -17,6 +17,7 @@ from infra.deploy.assembly import AssemblyStack, assembly_digest, stacks_of
 from infra.deploy.cdk import CdkRunner
 from infra.deploy.cleanup import empty_buckets, stop_tunnels
 from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.connected.network import groups_blocking_deletion
 from infra.deploy.follow import StackEventFollower
 from infra.deploy.formatting import finding_line
 from infra.deploy.journal import DeployProgress, DeployRunDirectory, DeployRunStore, write_durably
@@ -39,6 +40,7 @@ from infra.deploy.run import (
     AnyDeployEvent,
     AssemblySynthesised,
     BakeCompleted,
+    DeployApproved,
     DeployCheckResult,
     DeployCheckVerdict,
     DeployHealthChecked,
@@ -278,6 +280,11 @@ class DeployStepExecutor:
                     "this machine does not know the environment's stacks", remedy
                 )
             return DeployStepSucceeded()
+        if blocking := groups_blocking_deletion(ResourceNames(self._place), self._cloud):
+            return DeployStepFailed(
+                f"a rule in {', '.join(blocking)} refers to a security group of the deployment",
+                "remove that rule, and destroy the environment again",
+            )
         stacks = [*stacks_of(assembly)]
         names = [stack.name for stack in stacks]
         for part in ("Bedrock", "Harness", "Models"):
@@ -312,17 +319,29 @@ class DeployStepExecutor:
     def bake(self, run: DeployRunState, folder: DeployRunDirectory) -> AnyDeployEvent:
         """Watch the CloudWatch alarms for a while after a deployment.
 
-        If none fires, record the deployment as known good.
+        If none begins to fire, record the deployment as known good. It may be the repair for an
+        alarm that was already firing.
         """
         deadline = time.monotonic() + run.bake_s
+        prefix = f"{PREFIX}-{self._place.name}-"
+        approved_ms = max(
+            (
+                it.at_ms
+                for it in folder.lines()
+                if isinstance(it.what, DeployPlanned | DeployApproved)
+            ),
+            default=0,
+        )
         while True:
-            ringing, count = self._cloud.ringing(f"{PREFIX}-{self._place.name}-")
+            ringing, count = self._cloud.ringing(prefix, approved_ms)
             if ringing:
                 return BakeCompleted(tuple(ringing), count)
             left_s = deadline - time.monotonic()
             if left_s <= 0:
                 break
             time.sleep(min(left_s, ALARMS_EVERY_S))
+        for name in self._cloud.ringing(prefix)[0]:
+            self._tell(f"warning: the alarm {name} fired before this deployment, and still does")
         # Store the run before reporting success, so that every good run is available for a
         # rollback.
         self.good.keep(run, folder, time.time_ns() // 1_000_000)

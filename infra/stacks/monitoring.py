@@ -58,7 +58,7 @@ class MonitoringStack:
 def build_monitoring(part: StackContext, streams: StreamsStack) -> MonitoringStack:
     """Create the CloudWatch alarms that detect a bad deployment, and one composite alarm over them all."""
     stack = part.stack("Monitoring", "alarms, dashboard and budget", streams.stack)
-    people = actions.SnsAction(streams.people)
+    people = _alarm_actions(part, stack, streams.people)
     alarms = [
         _add_alarm(stack, part.names.of(it.name), it, people) for it in alarm_rules(part.names)
     ]
@@ -82,7 +82,10 @@ def build_monitoring(part: StackContext, streams: StreamsStack) -> MonitoringSta
 def build_task_monitoring(part: StackContext, topic: sns.ITopic, compute: cdk.Stack) -> None:
     """Create the alarms of a single task. They follow the task, so that its first start fires none."""
     stack = part.stack("Monitoring", "alarms and budget", compute)
-    people, rules = actions.SnsAction(topic), {it.name: it for it in alarm_rules(part.names)}
+    people, rules = (
+        _alarm_actions(part, stack, topic),
+        {it.name: it for it in alarm_rules(part.names)},
+    )
     _add_alarm(stack, part.names.of("no-quorum"), rules["no-quorum"], people)
     down = replace(
         rules["engine-silent"],
@@ -97,8 +100,19 @@ def build_task_monitoring(part: StackContext, topic: sns.ITopic, compute: cdk.St
     _add_budget(part, stack)
 
 
+def _alarm_actions(
+    part: StackContext, stack: cdk.Stack, own: sns.ITopic
+) -> list[actions.SnsAction]:
+    """Notify the user's topic too. Its key may not admit CloudWatch, so it does not replace ``own``."""
+    topics = [own]
+    if arn := part.environment.facts.paging_topic:
+        topics.append(sns.Topic.from_topic_arn(stack, "Paging", arn))
+        cdk.CfnOutput(stack, "PagingTopicArn", value=arn)
+    return [actions.SnsAction(it) for it in topics]
+
+
 def _add_alarm(
-    stack: cdk.Stack, name: str, watch: AlarmRule, people: actions.SnsAction
+    stack: cdk.Stack, name: str, watch: AlarmRule, people: list[actions.SnsAction]
 ) -> cloudwatch.Alarm:
     alarm = cloudwatch.Alarm(
         stack,
@@ -112,10 +126,10 @@ def _add_alarm(
         datapoints_to_alarm=watch.minutes,
         treat_missing_data=_missing_data_treatment(watch),
     )
-    alarm.add_alarm_action(people)
-    alarm.add_ok_action(people)
+    alarm.add_alarm_action(*people)
+    alarm.add_ok_action(*people)
     if watch.silence_is_told:
-        alarm.add_insufficient_data_action(people)
+        alarm.add_insufficient_data_action(*people)
     return alarm
 
 

@@ -21,9 +21,10 @@ from tests.deploy.test_connected import SETTINGS, VPC
 
 SUBNETS = tuple(Subnet(f"subnet-0000000{it}", f"eu-west-1{it}", "rtb-00000001", "") for it in "bc")
 OPENED, CLOSED = "sg-0000000a", "sg-0000000b"
+TOPIC = "arn:aws:sns:eu-west-1:111122223333:pages"
 GRANTS = Grants(reads_account=True, has_handwritten_resources=False)
 FACTS = {
-    "small": AccountFacts(grants=GRANTS, polling_usd=7.94),
+    "small": AccountFacts(grants=GRANTS, polling_usd=7.94, paging_topic=TOPIC),
     "dev": AccountFacts(
         Network(VPC, SUBNETS, tuple(it.zone for it in SUBNETS)),
         (
@@ -83,6 +84,15 @@ def test_small_runs_at_most_one_task_without_a_nat_gateway(assemblies):
     )
     assert service["NetworkConfiguration"]["AwsvpcConfiguration"]["AssignPublicIp"] == "ENABLED"
     assert not resources(assemblies["small"], "EC2::NatGateway")
+
+
+def test_the_alarms_also_go_to_the_users_topic(assemblies):
+    actions = [
+        it["Properties"]["AlarmActions"]
+        for it in resources(assemblies["small"], "CloudWatch::Alarm")
+    ]
+
+    assert [it[1:] for it in actions] == [[TOPIC], [TOPIC]]
 
 
 def test_the_public_task_admits_no_address_range(assemblies):

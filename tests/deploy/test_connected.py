@@ -1,6 +1,8 @@
 """How the settings of ``connect --aws`` become the inputs of a deployment."""
 
 import asyncio
+import subprocess
+import sys
 
 import pytest
 
@@ -10,6 +12,12 @@ from engine.integrations.aws.model import Key, Kind, Listed, Resource
 from engine.server.data_dir import fencing
 from infra.account_facts import DatabaseRule
 from infra.deploy.connected.databases import database_rules
+from infra.deploy.connected.security_groups import (
+    admits,
+    endpoint_notes,
+    groups_referring_to,
+    without_deployed_rules,
+)
 from infra.deploy.connected.selection import remember_selection, select_environment
 from infra.deploy.connected.settings import save_options, stage_settings
 from infra.deploy.connected.subnets import choose_subnets
@@ -204,6 +212,83 @@ def test_a_database_that_admits_the_subnets_is_left_alone():
 def test_a_database_in_another_vpc_cannot_be_opened():
     with pytest.raises(Malformed, match="open_databases: 'db'"):
         rules(["db"], vpc="vpc-other")
+
+
+@pytest.mark.parametrize(("deployed_port", "is_manual"), [(5432, False), (6379, True)])
+def test_a_manual_rule_for_the_tasks_admits_them_and_blocks_their_deletion(
+    deployed_port, is_manual
+):
+    rule = {
+        "IpProtocol": "tcp",
+        "FromPort": 5432,
+        "ToPort": 5432,
+        "UserIdGroupPairs": [{"GroupId": "sg-swarm"}],
+    }
+    deployed = {
+        "Type": "AWS::EC2::SecurityGroupIngress",
+        "Properties": {"GroupId": "sg-1", "FromPort": deployed_port, "ToPort": deployed_port},
+    }
+    network = choose_subnets(VPC, SUBNETS, TABLES, (), range(1, 3))
+
+    group = without_deployed_rules(
+        {"GroupId": "sg-1", "IpPermissions": [rule]}, {"Resources": {"Rule": deployed}}, "sg-swarm"
+    )
+
+    assert admits([group], 5432, network, "sg-swarm") is is_manual
+    assert groups_referring_to([group], ["sg-swarm"]) == ["sg-1"] * is_manual
+
+
+@pytest.mark.parametrize(
+    ("service", "has_dns", "admitted", "warnings"),
+    [
+        ("ecr.dkr", True, "10.9.0.0/16", 1),
+        ("ecr.dkr", True, "10.0.0.0/16", 0),
+        ("ecr.dkr", False, "10.9.0.0/16", 0),
+        ("glue", True, "10.9.0.0/16", 0),
+    ],
+)
+def test_an_endpoint_that_would_block_a_task_is_named(service, has_dns, admitted, warnings):
+    group = {
+        "GroupId": "sg-1",
+        "IpPermissions": [{"IpProtocol": "-1", "IpRanges": [{"CidrIp": admitted}]}],
+    }
+    endpoint = {
+        "VpcEndpointId": "vpce-1",
+        "ServiceName": f"com.amazonaws.eu-west-1.{service}",
+        "PrivateDnsEnabled": has_dns,
+        "Groups": [{"GroupId": "sg-1"}],
+    }
+
+    notes = endpoint_notes(
+        [endpoint], [group], choose_subnets(VPC, SUBNETS, TABLES, (), range(1, 3)), ""
+    )
+
+    assert ["vpce-1" in it.text for it in notes] == [True] * warnings
+
+
+HANGING_ENGINE = """
+import asyncio, pathlib, sys, time
+from engine.server.data_dir import fencing
+
+async def hang():
+    await asyncio.sleep(0)
+    time.sleep(60)
+
+fencing.STALL_TIMEOUT_S = 1
+asyncio.run(fencing.run_as_sole_owner(pathlib.Path(sys.argv[1]), hang()))
+"""
+
+
+def test_a_hung_engine_exits_with_its_stacks(tmp_path):
+    done = subprocess.run(
+        [sys.executable, "-c", HANGING_ENGINE, tmp_path],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert done.returncode == 1
+    assert "most recent call first" in done.stderr
 
 
 async def test_an_engine_stops_when_another_claims_its_directory(tmp_path, monkeypatch):

@@ -71,6 +71,38 @@ def test_a_failed_resource_creation_is_rolled_back_to_the_last_good_build(small:
     assert small.shelf.good() == good.number
 
 
+def test_only_an_alarm_that_begins_after_the_approval_rolls_back(small):
+    watch, alarm = small.cloud.client("cloudwatch"), {"AlarmName": "ic-local-test"}
+    watch.put_metric_alarm(
+        **alarm,
+        Namespace="Test",
+        MetricName="Errors",
+        Statistic="Sum",
+        Period=60,
+        EvaluationPeriods=1,
+        Threshold=0,
+        ComparisonOperator="GreaterThanThreshold",
+    )
+
+    def fire():
+        for state in ("OK", "ALARM"):
+            watch.set_alarm_state(**alarm, StateValue=state, StateReason="test")
+        return True
+
+    try:
+        fire()
+        time.sleep(1)  # The times of alarms are compared in whole seconds.
+        repair = small.conduct(DeployKind.APPLY, small.template(queue(small.name)))
+        bad = small.conduct(
+            DeployKind.APPLY, small.template(queue(small.name, VisibilityTimeout=60)), well=fire
+        )
+    finally:
+        watch.delete_alarms(AlarmNames=[*alarm.values()])
+
+    assert (repair.phase, bad.phase) == (DeployPhase.DONE, DeployPhase.ROLLED_BACK)
+    assert any("ic-local-test fired before" in it for it in small.said)
+
+
 def test_a_change_that_fails_the_health_check_is_rolled_back_automatically(small: Small) -> None:
     small.conduct(DeployKind.APPLY, small.template(queue(small.name, VisibilityTimeout=30)))
     bad = small.conduct(

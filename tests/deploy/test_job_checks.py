@@ -73,3 +73,5 @@ async def test_each_missing_proof_lowers_its_verdict(tmp_path, monkeypatch):
         assert verdicts(read=1, unread=("db",)) == "degraded ok ok"
         assert verdicts(channels=("sns", "slack")) == "ok failed ok"
         assert verdicts(pending_policy="low: ask") == "ok ok degraded"
+        context.outputs["PagingTopicArn"] = clients["sns"].create_topic(Name="team")["TopicArn"]
+        assert verdicts() == "ok degraded ok"

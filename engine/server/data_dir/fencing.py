@@ -1,10 +1,11 @@
-"""Stops an engine whose data directory another machine has taken over.
+"""Stops an engine whose data directory another machine has taken over, or that cannot check this.
 
 A lock on NFS is a lease. After a long network failure, the server can give it to a replacement while
 the first engine still runs, and nothing informs that engine.
 """
 
 import asyncio
+import faulthandler
 import secrets
 from collections.abc import Coroutine
 from pathlib import Path
@@ -16,6 +17,8 @@ from engine.core.process.daemon_thread import run_in_daemon_thread
 CHECK_INTERVAL_S = 2.0
 READ_TIMEOUT_S = 60.0
 """Less than the usual lease of 90 s."""
+STALL_TIMEOUT_S = 300.0
+"""An engine whose event loop is blocked for this long prints its stacks and exits, so that ECS replaces it."""
 
 
 async def run_as_sole_owner(directory: Path, work: Coroutine[None, None, None]) -> None:
@@ -28,6 +31,8 @@ async def run_as_sole_owner(directory: Path, work: Coroutine[None, None, None]) 
     replace_file(file, token, durable=True)
     async with asyncio.TaskGroup() as tasks:
         working = tasks.create_task(work)
+        watchdog = tasks.create_task(_exit_if_stalled())
+        working.add_done_callback(lambda _: watchdog.cancel())
         while not (await asyncio.wait([working], timeout=CHECK_INTERVAL_S))[0]:
             try:
                 owner = await asyncio.wait_for(run_in_daemon_thread(file.read_text), READ_TIMEOUT_S)
@@ -37,3 +42,12 @@ async def run_as_sole_owner(directory: Path, work: Coroutine[None, None, None]) 
                 ) from None
             if owner != token:
                 raise Malformed(f"another engine has taken over {directory}, so this one stops")
+
+
+async def _exit_if_stalled() -> None:
+    try:
+        while True:
+            faulthandler.dump_traceback_later(STALL_TIMEOUT_S, exit=True, file=2)
+            await asyncio.sleep(STALL_TIMEOUT_S / 10)
+    finally:
+        faulthandler.cancel_dump_traceback_later()

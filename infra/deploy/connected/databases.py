@@ -1,12 +1,12 @@
 """Finds the security group rules through which a deployment would reach the databases. No I/O."""
 
 from collections.abc import Collection, Mapping
-from ipaddress import IPv4Network
 
 from engine.core.codec import Malformed
 from engine.integrations.aws.model import Resource
 from engine.integrations.aws.operations import Json
 from infra.account_facts import DatabaseRule, Network, PlanNote
+from infra.deploy.connected.security_groups import admits
 
 
 def database_rules(
@@ -14,8 +14,11 @@ def database_rules(
     groups: Mapping[str, Json],
     network: Network,
     opened: Collection[str],
+    source: str = "",
 ) -> tuple[tuple[DatabaseRule, ...], list[PlanNote]]:
     """Return the rules for ``stores``, and a note on each store that is not reachable without one.
+
+    ``source`` is the deployment's security group, if it exists.
 
     Raises:
         Malformed: ``opened`` names a service that is no database in the network's VPC.
@@ -38,7 +41,7 @@ def database_rules(
             )
             continue
         reachable.append(name)
-        group, is_open = own[0]["GroupId"], _admits(own, store.port, network)
+        group, is_open = own[0]["GroupId"], admits(own, store.port, network, source)
         adds = name in opened and not is_open
         consent[group, store.port] = adds or consent.get((group, store.port), False)
         rule = f"an inbound rule for TCP {store.port} from the deployment's security group"
@@ -54,17 +57,3 @@ def database_rules(
             f"That VPC has {', '.join(reachable) or 'none'}"
         )
     return tuple(DatabaseRule(*key, it) for key, it in sorted(consent.items())), notes
-
-
-def _admits(groups: Collection[Json], port: int, network: Network) -> bool:
-    ranges = [
-        IPv4Network(it["CidrIp"], strict=False)
-        for group in groups
-        for rule in group.get("IpPermissions", ())
-        if rule["IpProtocol"] == "-1"
-        or (rule["IpProtocol"] == "tcp" and rule["FromPort"] <= port <= rule["ToPort"])
-        for it in rule.get("IpRanges", ())
-    ]
-    return all(
-        it.cidr and any(map(IPv4Network(it.cidr).subnet_of, ranges)) for it in network.subnets
-    )

@@ -21,11 +21,18 @@ from infra.account_facts import AccountFacts, PlanNote
 from infra.deploy.cloud import AwsAccountClient
 from infra.deploy.connected.databases import database_rules
 from infra.deploy.connected.grants import is_read_only, read_grants
-from infra.deploy.connected.network import read_network
+from infra.deploy.connected.network import list_in_vpc, read_groups, read_network
+from infra.deploy.connected.security_groups import endpoint_notes
 from infra.deploy.connected.settings import stage_settings
 from infra.environments import Environment
 from infra.names import ResourceNames
 from infra.stacks.account_wide import should_create_log_role
+
+_SOURCES_OF_RIGHTS = (
+    *("ec2:DescribeLaunchTemplateVersions", "ecs:DescribeTaskDefinition", "elbv2:DescribeRules"),
+    *("lambda:ListEventSourceMappings", "resourcegroupstaggingapi:GetResources"),
+)
+"""The calls without which a resource is read, but its rights for fixes are wrong."""
 
 
 def with_staged_settings(
@@ -67,8 +74,15 @@ def with_account_facts(
     groups = {key: it for survey in surveys for key, it in survey.account.security_groups.items()}
     read_only = is_read_only(settings, fleet, rules)
     if not read_only:
-        _require_complete(surveys)
-    databases, notes = database_rules(stores, groups, network, settings.deploy.open_databases)
+        require_complete(surveys)
+    near, swarm = read_groups(ResourceNames(environment), network.vpc, cloud)
+    databases, notes = database_rules(
+        stores, {**groups, **near}, network, settings.deploy.open_databases, swarm
+    )
+    endpoints = list_in_vpc(
+        cloud.client("ec2"), network.vpc, "describe_vpc_endpoints", "VpcEndpoints"
+    )
+    notes += endpoint_notes(endpoints, near.values(), network, swarm)
     email = settings.deploy.email or environment.owner.alarm_address
     environment = replace(
         environment, owner=msgspec.structs.replace(environment.owner, alarm_address=email)
@@ -80,6 +94,7 @@ def with_account_facts(
         databases=databases,
         outbound_ports=tuple(sorted(set(_ports(settings)) - {443})),
         grants=grants,
+        paging_topic=_paging_topic(environment, settings),
         polling_usd=round(_polling_usd(settings, surveys), 2),
         notes=(*_notes(environment, settings, read_only=read_only), *notes),
         notify_digest=hashlib.sha256(msgspec.json.encode(delivery)).hexdigest()[:12],
@@ -87,10 +102,19 @@ def with_account_facts(
     return replace(environment, facts=facts)
 
 
-def _require_complete(surveys: list[Survey]) -> None:
+def _paging_topic(environment: Environment, settings: EngineSettings) -> str:
+    names, topic = ResourceNames(environment), settings.tell.sns if settings.tell else ""
+    is_near = topic.startswith(names.arn("sns", ""))
+    return topic if is_near and topic != names.arn("sns", names.people_topic) else ""
+
+
+def require_complete(surveys: list[Survey]) -> None:
     """Refuse a reading that would silently take away the rights to fix an unread resource."""
     for survey in surveys:
-        for failure in filter(None, survey.unread.values()):
+        needed = (
+            it for it in survey.failures if it.operation in _SOURCES_OF_RIGHTS and not it.is_missing
+        )
+        for failure in filter(None, (*survey.unread.values(), *needed)):
             raise Malformed(
                 f"the rights for fixes cannot be derived. {failure.limitation(survey.region).text}"
             )

@@ -1,5 +1,7 @@
 """Reads the VPC or the zones in which an environment runs."""
 
+from typing import NamedTuple
+
 import msgspec
 
 from engine.config.deploy_settings import DeployConfig
@@ -8,6 +10,7 @@ from engine.core.codec import Malformed
 from engine.integrations.aws.operations import Json
 from infra.account_facts import NETWORK_METADATA_KEY, Network
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.deploy.connected.security_groups import groups_referring_to, without_deployed_rules
 from infra.deploy.connected.subnets import ZONES_WITHOUT_FARGATE, choose_subnets
 from infra.environments import Environment
 from infra.names import ResourceNames
@@ -26,8 +29,7 @@ def read_network(
     """
     stack = ResourceNames(environment).stack("Networking")
     if cloud.fact(stack).status not in _NOT_CREATED:
-        metadata = cloud.template(stack).get("Metadata", {})
-        deployed = msgspec.convert(metadata.get(NETWORK_METADATA_KEY, {}), Network)
+        deployed = _network_of(cloud.template(stack))
         subnets = sorted(it.id for it in deployed.subnets)
         if config.vpc != deployed.vpc or sorted(config.subnets) not in ([], subnets):
             where = f"{deployed.vpc} ({', '.join(subnets)})" if deployed.vpc else "its own VPC"
@@ -63,14 +65,51 @@ def check_vpc(
         raise Malformed(f"{vpc} cannot be read: {error}") from None
 
 
-def _existing_vpc(environment: Environment, config: DeployConfig, ec2: AwsClient) -> Network:
-    def listed(operation: str, key: str) -> list[Json]:
-        pages = ec2.get_paginator(operation).paginate(
-            Filters=[{"Name": "vpc-id", "Values": [config.vpc]}]
-        )
-        return [it for page in pages for it in page[key]]
+def _network_of(template: Json) -> Network:
+    return msgspec.convert(template.get("Metadata", {}).get(NETWORK_METADATA_KEY, {}), Network)
 
-    if not (subnets := listed("describe_subnets", "Subnets")):
+
+class VpcGroups(NamedTuple):
+    """The security groups of a VPC, without the rules that the deployment has added."""
+
+    by_id: dict[str, Json]
+    swarm: str
+    """The ID of the tasks' group. It is empty before the first deployment."""
+
+
+def read_groups(names: ResourceNames, vpc: str, cloud: AwsAccountClient) -> VpcGroups:
+    """Read the security groups of an existing VPC."""
+    groups = list_in_vpc(cloud.client("ec2"), vpc, "describe_security_groups", "SecurityGroups")
+    swarm = next((it["GroupId"] for it in groups if it["GroupName"] == names.of("swarm")), "")
+    template = cloud.template(names.stack("Networking")) if swarm else {}
+    return VpcGroups(
+        {it["GroupId"]: without_deployed_rules(it, template, swarm) for it in groups}, swarm
+    )
+
+
+def groups_blocking_deletion(names: ResourceNames, cloud: AwsAccountClient) -> list[str]:
+    """Return the security groups in which somebody has added a rule for the deployment's groups."""
+    vpc = _network_of(cloud.template(names.stack("Networking"))).vpc
+    groups = read_groups(names, vpc, cloud).by_id
+    own = {names.tunnel, *map(names.of, ("swarm", "bus", "files"))}
+    return groups_referring_to(
+        groups.values(), [key for key, it in groups.items() if it["GroupName"] in own]
+    )
+
+
+def list_in_vpc(ec2: AwsClient, vpc: str, operation: str, key: str) -> list[Json]:
+    """Return the items of a listing that are in ``vpc``, or none if ``vpc`` is empty."""
+    if not vpc:
+        return []
+    try:
+        pages = ec2.get_paginator(operation).paginate(Filters=[{"Name": "vpc-id", "Values": [vpc]}])
+        return [it for page in pages for it in page[key]]
+    except AWS_ERRORS as error:
+        raise CloudFailed(f"{vpc}: {error}") from None
+
+
+def _existing_vpc(environment: Environment, config: DeployConfig, ec2: AwsClient) -> Network:
+    if not (subnets := list_in_vpc(ec2, config.vpc, "describe_subnets", "Subnets")):
         raise Malformed(
             f"{environment.region} has no VPC {config.vpc} with a subnet. Correct vpc in [deploy]"
         )
@@ -83,5 +122,5 @@ def _existing_vpc(environment: Environment, config: DeployConfig, ec2: AwsClient
             )
     usual = len(environment.zones)
     zones = range(usual if environment.must_survive_zone_loss else 1, usual + 1)
-    tables = listed("describe_route_tables", "RouteTables")
+    tables = list_in_vpc(ec2, config.vpc, "describe_route_tables", "RouteTables")
     return choose_subnets(config.vpc, subnets, tables, config.subnets, zones)

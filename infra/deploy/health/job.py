@@ -1,11 +1,12 @@
 """Checks that the deployed engine does its job, from the report in its heartbeat."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 
 import msgspec
 
+from engine.core.aws.clients import AWS_ERRORS, error_code
 from engine.core.aws.deployment_report import REPORT, DeploymentReport
 from engine.core.aws.metrics_publisher import HEARTBEAT_INTERVAL_S, HEARTBEAT_KEY
 from engine.core.installation import COMMAND
@@ -124,14 +125,22 @@ def judge_paging(context: DeployCheckContext, report: DeploymentReport) -> Deplo
     return _observed(evidence, *report.notifier_problems, *_subscription_problems(context))
 
 
-def _subscription_problems(context: DeployCheckContext) -> list[str]:
+def _subscription_problems(context: DeployCheckContext) -> Iterator[str]:
     listing = context.cloud.client("sns").get_paginator("list_subscriptions_by_topic")
-    pages = listing.paginate(TopicArn=context.output("PeopleTopicArn"))
-    found = [it["SubscriptionArn"] for page in pages for it in page["Subscriptions"]]
-    if any(it.startswith("arn:") for it in found):
-        return []
-    step = "confirm the subscription in the e-mail from AWS" if found else "set email in [deploy]"
-    return [f"nobody receives the topic {context.names.people_topic} yet, so {step}"]
+    remedies = {context.output("PeopleTopicArn"): "set email in [deploy]"}
+    if paging := context.outputs.get("PagingTopicArn"):
+        remedies[paging] = "subscribe to it"
+    for arn, remedy in remedies.items():
+        name = arn.rpartition(":")[2]
+        try:
+            pages = listing.paginate(TopicArn=arn)
+            found = [it["SubscriptionArn"] for page in pages for it in page["Subscriptions"]]
+        except AWS_ERRORS as error:
+            yield f"the subscribers of the topic {name} cannot be listed ({error_code(error)})"
+            continue
+        if not any(it.startswith("arn:") for it in found):
+            step = "confirm the subscription in the e-mail from AWS" if found else remedy
+            yield f"nobody receives the topic {name} yet, so {step}"
 
 
 def judge_settings(context: DeployCheckContext, report: DeploymentReport) -> DeployCheckObservation:

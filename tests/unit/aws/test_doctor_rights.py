@@ -7,8 +7,10 @@ from botocore.exceptions import ClientError
 
 from engine.cli.doctor_settings import examine_settings
 from engine.config.loader import read_settings
+from engine.core.codec import Malformed
 from engine.integrations.aws.model import IGNORE_TAG, MANAGED_TAG, READ_ONLY_TAG
 from engine.integrations.aws.rights import read_policy
+from infra.deploy.connected.facts import require_complete
 from infra.deploy.connected.grants import read_grants
 from lab.aws_account.permissions.policies import Access, is_allowed
 from tests.deploy.test_connected import SETTINGS
@@ -87,7 +89,9 @@ def test_complete_rights_take_one_line(account, doctor, deployment, roles):
         "Arn": "arn:aws:sts::111122223333:assumed-role/sre/ana",
     }
 
-    assert doctor(deployment) == [f"{min(roles)} in eu-west-1: no right is missing"]
+    assert doctor(deployment) == [
+        f"{min(roles)} in eu-west-1: no right to read or fix a resource is missing"
+    ]
     assert account.principals == roles
 
 
@@ -112,8 +116,13 @@ def test_complete_rights_take_one_line(account, doctor, deployment, roles):
         ),
         (
             lambda it: it.errors.update({"iam:SimulatePrincipalPolicy": "AccessDenied"}),
-            "ic-small-engine",
+            "orders, reports, shop, thumbs:",
             "not checked",
+        ),
+        (
+            lambda it: it.function.update(KMSKeyArn="key", Environment={"Error": {}}),
+            "thumbs:",
+            "KMS key",
         ),
         (
             lambda it: it.errors.update({"ecs:DescribeServices": "AccessDenied"}),
@@ -139,3 +148,19 @@ def test_a_handwritten_service_needs_the_tag_on_its_tasks_too(account, doctor, m
     assert doctor(more=HANDWRITTEN)[:-1] == [
         f"legacy: cannot be fixed: the tag {MANAGED_TAG}=small is missing on the tasks"
     ]
+
+
+@pytest.mark.parametrize(
+    "operation",
+    [
+        "ecs:DescribeTaskDefinition",
+        "lambda:ListEventSourceMappings",
+        "resourcegroupstaggingapi:GetResources",
+    ],
+)
+def test_a_deployment_derives_no_rights_from_a_partial_reading(account, operation):
+    require_complete([account.survey()])
+    account.errors[operation] = "AccessDenied"
+
+    with pytest.raises(Malformed, match=operation.partition(":")[2]):
+        require_complete([account.survey()])
