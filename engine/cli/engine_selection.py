@@ -66,7 +66,7 @@ def run_remotely(args: argparse.Namespace) -> int | None:
         CommandError: The engine does not respond, or the command cannot run remotely.
     """
     is_here = args.run_dir is not None or getattr(args, "ledger", None) is not None
-    afar = _remote_engine(args.connect, is_here=is_here)
+    afar = _remote_engine(args.connect or "", is_here=is_here)
     if afar is None:
         return None
     if not args.connect:

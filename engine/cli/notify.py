@@ -117,6 +117,7 @@ def add_status_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``notify status``."""
     _add_instance_arguments(parser)
     add_connect(parser)
+    parser.set_defaults(connect=None)
 
 
 def _add_instance_arguments(parser: argparse.ArgumentParser) -> None:
@@ -193,7 +194,8 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: No channel is configured, or a file is invalid.
     """
-    if "connect" in args and (code := run_remotely(args)) is not None:
+    is_status = args.test is None and args.link is None and not args.appoint
+    if is_status and "connect" in args and (code := run_remotely(args)) is not None:
         return code
     use_downloaded_aws()
     try:

@@ -48,9 +48,9 @@ REMOTE_QUERIES: Mapping[tuple[str, ...], Mapping[str, str]] = {
     ("incident", "show"): {"--json": _FLAG, "--utc": _FLAG},
     ("incident", "investigate"): {"--background": _FLAG, "--fallback-model": _FLAG},
     ("incident", "export"): {"--format": _ANY, "--utc": _FLAG},
-    ("notify", "status"): {},
     ("report",): {"--day": _FLAG, "--format": _ANY, "--since": _ANY, "--week": _FLAG},
     ("runbook",): {**_FIND, "--json": _FLAG, "--most": _ANY},
+    ("tell",): {},  # The released name of ``notify status``.
 }
 """The allowed options of each command, and the kind of value that each option takes."""
 

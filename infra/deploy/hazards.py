@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from engine.platforms.discovered import pluralize
 from infra.account_facts import PlanNote
 from infra.deploy.cost import cost_breakdown, idle_cost_usd, plan_metadata
 from infra.deploy.permissions import broadened_permissions
@@ -155,7 +156,7 @@ def _permission_hazards(stack: StackPlan, old: Template, new: Template) -> list[
         if not gained:
             return []
         wide = sum(" on * " in f"{words} " for _, words in gained)
-        why = f"the new stack grants {len(gained)} permissions, {wide} of them on all resources"
+        why = f"the new stack grants {pluralize(len(gained), 'permission')}, {wide} of them on all resources"
         return [
             Hazard(
                 HazardLevel.WARNING if wide else HazardLevel.NOTE, "permission", stack.name, "", why

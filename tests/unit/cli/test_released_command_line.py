@@ -108,7 +108,14 @@ def test_a_remote_engine_receives_the_released_spelling() -> None:
     assert remote_query_error(sent) == ""
 
 
-@pytest.mark.parametrize("line", ["maintenance list a", "maintenance start", "admin", "lab up"])
+def test_only_the_status_of_notifications_is_a_remote_query():
+    assert not remote_query_error(remote_arguments(parse("notify status --connect prod").arguments))
+    assert all(remote_query_error(("tell", it)) for it in ("--link=ana", "--test", "--appoint"))
+
+
+@pytest.mark.parametrize(
+    "line", ["maintenance list a", "tell link ana", "maintenance start", "admin", "lab up"]
+)
 def test_a_missing_or_extra_word_is_a_usage_error(line: str) -> None:
     with pytest.raises(SystemExit, match="2"):
         parse(line)
