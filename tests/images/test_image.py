@@ -10,12 +10,15 @@ from pathlib import Path
 import pytest
 import yaml
 
+from infra.staging import IMAGE_USER_SETTINGS, stage_image
+from tests.deploy.test_connected import SETTINGS, staged
 from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
 from tests.images.debian_base import make_base
 from tests.until import wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
 IMAGE = "registry.test/incident-commander:1"
+AWS_IMAGE = "registry.test/incident-commander-aws:1"
 OF_DEBIAN = os.environ.get("TEST_IMAGE_BASE") == "debian"
 MISSING = docker_is_missing(*(["debootstrap"] if OF_DEBIAN else []))
 STORY_S = 180
@@ -34,15 +37,20 @@ def machine() -> Iterator[DockerMachine]:
     """Yield a daemon whose containers reach only each other. The image was built with network access."""
     with tempfile.TemporaryDirectory(prefix="images-") as name:
         folder = Path(name)
+        (settings := folder / "shop.toml").write_text(SETTINGS)
+        contexts = {IMAGE: ROOT, AWS_IMAGE: stage_image(folder / "aws", staged(settings).parent)}
         with docker_machine(folder, shares_network=True) as builder:
             if OF_DEBIAN:
-                [base] = [
+                base, aws_base = [
                     line.split()[1]
-                    for line in (ROOT / "Dockerfile").read_text().splitlines()
+                    for context in contexts.values()
+                    for line in (context / "Dockerfile").read_text().splitlines()
                     if line.startswith("FROM ")
                 ]
                 make_base(builder, base, folder)
-            builder.run("docker", "build", "--network=host", f"--tag={IMAGE}", str(ROOT))
+                builder.run("docker", "tag", base, aws_base)
+            for image, context in contexts.items():
+                builder.run("docker", "build", "--network=host", f"--tag={image}", str(context))
         with docker_machine(folder) as machine:
             machine.make_image("shop", "1")
             yield machine
@@ -76,6 +84,33 @@ def test_the_demo_runs_without_a_network_on_a_read_only_root(
         assert machine.run("docker", "inspect", "--format={{.State.ExitCode}}", name) != "137"
     finally:
         machine.run("docker", "rm", "--force", "--volumes", name)
+
+
+def test_the_image_for_aws_runs_the_swarm_with_the_limits_of_its_task(machine, tmp_path):
+    os.chown(tmp_path, 10_001, 10_000)
+    name = machine.run(
+        *("docker", "run", "--detach", "--network=none", "--read-only", "--tmpfs=/tmp:size=32m"),
+        *("--user=10001:10000", f"--volume={tmp_path}:/own", "--env=HOME=/own"),
+        *("--env=AWS_EC2_METADATA_DISABLED=true", "--env=AWS_ENDPOINT_URL=http://127.0.0.1:9"),
+        *(
+            AWS_IMAGE,
+            "engine",
+            "--single-task",
+            "--run-dir=/own/data",
+            f"--config=/app/{IMAGE_USER_SETTINGS}/swarm.toml",
+        ),
+    )
+
+    def is_running():
+        argv = ("docker", "exec", name, "python", "main.py", "doctor", "--data-dir=/own/data")
+        output = subprocess.run(argv, capture_output=True, text=True, check=False)
+        assert "not running" not in output.stderr, machine.run("docker", "logs", name)
+        return "5 of 5 agents are healthy" in output.stdout
+
+    try:
+        wait_until(is_running, STORY_S)
+    finally:
+        machine.run("docker", "rm", "--force", name)
 
 
 @pytest.fixture
