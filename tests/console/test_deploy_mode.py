@@ -94,7 +94,7 @@ async def test_the_deploy_mode_shows_the_status_of_every_environment(
     state = with_deploys(row("prod", health=Health.BROKEN), row("local"))
     async with deploys.stage.both(state, size) as (_, app, pilot):
         await press(pilot, "d")
-        await until(lambda: "local" in whole_screen(app))
+        await until(lambda: all(it in whole_screen(app) for it in ("local", "prod")))
 
         shown = whole_screen(app)
         assert shown.index("local") < shown.index("prod")
