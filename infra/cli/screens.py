@@ -92,18 +92,20 @@ def _connect(
         else [_client_command(args)]
     )
     _require_free_port(port, names.prefix)
-    os.environ[TUNNEL_VARIABLE] = place.name
+
     _exit_on_signal()
     with open_tunnel(cloud, names, port, shelf.make().path / f"tunnel-{port}.log", _print_line):
         if args.accept and (
-            code := _run_command("operator", "accept", args.accept, "--as", names.prefix)
+            code := _run_command(place, "operator", "accept", args.accept, "--as", names.prefix)
         ):
             return code
         there = names.prefix
         if port != tunnel_port(place):
             there += f"@wss://127.0.0.1:{port}"
         _print_line(f"tunnel open: other commands can use it with --connect {there}")
-        return next(filter(None, (_run_command(*it, "--connect", there) for it in commands)), 0)
+        return next(
+            filter(None, (_run_command(place, *it, "--connect", there) for it in commands)), 0
+        )
 
 
 def _activation(
@@ -135,12 +137,15 @@ def _exit_on_signal() -> None:
         signal.signal(number, lambda number, _: sys.exit(128 + number))
 
 
-def _run_command(*words: str) -> int:
+def _run_command(environment: Environment, *words: str) -> int:
     """Run a ``main.py`` command in this terminal and return its exit code."""
+    variables = {**os.environ, TUNNEL_VARIABLE: environment.name}
     # Leave Ctrl-C to the child command, which handles it in its own way.
     before = signal.signal(signal.SIGINT, lambda *_: None)
     try:
-        with subprocess.Popen([sys.executable, str(REPOSITORY / "main.py"), *words]) as child:
+        with subprocess.Popen(
+            [sys.executable, str(REPOSITORY / "main.py"), *words], env=variables
+        ) as child:
             try:
                 return child.wait()
             except SystemExit:

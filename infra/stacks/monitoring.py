@@ -82,10 +82,8 @@ def build_monitoring(part: StackContext, streams: StreamsStack) -> MonitoringSta
 def build_task_monitoring(part: StackContext, topic: sns.ITopic, compute: cdk.Stack) -> None:
     """Create the alarms of a single task. They follow the task, so that its first start fires none."""
     stack = part.stack("Monitoring", "alarms and budget", compute)
-    people, rules = (
-        _alarm_actions(part, stack, topic),
-        {it.name: it for it in alarm_rules(part.names)},
-    )
+    people = _alarm_actions(part, stack, topic)
+    rules = {it.name: it for it in alarm_rules(part.names)}
     _add_alarm(stack, part.names.of("no-quorum"), rules["no-quorum"], people)
     down = replace(
         rules["engine-silent"],

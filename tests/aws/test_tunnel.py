@@ -366,7 +366,7 @@ def ran(
     """Return a runner of ``main.py deploy screens prod`` that lists the commands it started."""
     started: list[tuple[str, ...]] = []
 
-    def start(*words: str) -> int:
+    def start(_environment, *words: str) -> int:
         started.append(words)
         return 0
 
@@ -435,17 +435,17 @@ def test_the_tunnel_closes_when_the_command_is_killed_or_its_terminal_closes(
 
 
 def test_ctrl_c_is_handled_by_the_ui_client(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    prod: Environment, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     (tmp_path / "main.py").write_text(
         "import os, signal, time\n"
         "os.kill(os.getppid(), signal.SIGINT)\n"
         "time.sleep(0.5)\n"  # Longer than an interrupted Python waits for a child.
-        "raise SystemExit(3)\n"
+        "raise SystemExit(3 if os.environ['IC_TUNNEL_ENVIRONMENT'] == 'prod' else 1)\n"
     )
     monkeypatch.setattr(screens, "REPOSITORY", tmp_path)
 
-    assert screens._run_command("console") == 3
+    assert screens._run_command(prod, "console") == 3
 
 
 def test_a_session_that_stops_forwarding_is_replaced(

@@ -131,12 +131,9 @@ def _grants(resource: Resource) -> Iterator[tuple[str, str]]:
         cluster = resource.key.name.partition("/")[0]
         yield "ecs:StopTask", f"{resource.arn.partition(':service/')[0]}:task/{cluster}/*"
         family = resource.rollout.release.partition(":")[0]
-        for it in (
-            ()
-            if _has_foreign_releases(resource)
-            else ("ecs:RegisterTaskDefinition", "ecs:TagResource")
-        ):
-            yield it, f"{resource.arn.partition(':service/')[0]}:task-definition/{family}:*"
+        if not _has_foreign_releases(resource):
+            for it in ("ecs:RegisterTaskDefinition", "ecs:TagResource"):
+                yield it, f"{resource.arn.partition(':service/')[0]}:task-definition/{family}:*"
     elif resource.key.kind is Kind.FUNCTION:
         calls += (Call(f"lambda:{it}FunctionConcurrency", {}) for it in ("Put", "Delete"))
         calls += () if resource.is_complete else (Call("lambda:UpdateAlias", {}),)
