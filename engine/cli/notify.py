@@ -194,7 +194,7 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: No channel is configured, or a file is invalid.
     """
-    is_status = args.test is None and args.link is None and not args.appoint
+    is_status = (args.test, args.link) == (None, None) and not args.appoint
     if is_status and "connect" in args and (code := run_remotely(args)) is not None:
         return code
     use_downloaded_aws()
