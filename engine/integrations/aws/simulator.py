@@ -6,7 +6,7 @@ from engine.core.aws.clients import AWS_ERRORS, Client, error_code
 from engine.integrations.aws.operations import Json
 
 MAX_SIMULATIONS = 3_000
-"""Enough for 500 ECS services."""
+"""One ECS service needs six."""
 
 
 class PolicySimulator:

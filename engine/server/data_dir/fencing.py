@@ -1,4 +1,4 @@
-"""Stops an engine whose data directory another machine has taken over, or that cannot check this.
+"""Stops an engine whose data directory another machine has taken over, or whose event loop hangs.
 
 A lock on NFS is a lease. After a long network failure, the server can give it to a replacement while
 the first engine still runs, and nothing informs that engine.
