@@ -100,6 +100,16 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
         ).decode()
 
     @property
+    def container_key(self) -> str:
+        """The ``ContainerRecord.key`` of the service's containers, or "" if it has none."""
+        return ""
+
+    @property
+    def change_group(self) -> str:
+        """The project whose services are deployed together with this one, or ""."""
+        return ""
+
+    @property
     def log_directory(self) -> str:
         """The directory in ``/var/log`` that may hold the service's logs, if root has chosen its name."""
         return ""

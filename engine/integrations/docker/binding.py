@@ -49,6 +49,11 @@ class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="do
         check_name("container", self.container, _CONTAINER, "orders")
 
     @property
+    def container_key(self) -> str:
+        """The container's name."""
+        return self.container
+
+    @property
     def recent_log_line(self) -> str:
         """The command for the end of the container's log."""
         return shlex.join(("docker", "logs", f"--tail={RECENT_LOG_LINES}", self.container))
@@ -82,6 +87,16 @@ class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="c
         """Validate the project and service names."""
         check_name("project", self.project, _PROJECT, "shop")
         check_name("service", self.service, _CONTAINER, "orders")
+
+    @property
+    def container_key(self) -> str:
+        """The project and the service."""
+        return f"{self.project}/{self.service}"
+
+    @property
+    def change_group(self) -> str:
+        """The Compose project."""
+        return self.project
 
     @property
     def knows_releases(self) -> bool:

@@ -25,6 +25,7 @@ from engine.integrations.docker.replicas import (
 )
 from engine.integrations.docker.spec import Json
 from engine.integrations.docker.state import (
+    EXIT_EVENTS,
     ONE_OFF,
     PROJECT,
     PS_FORMAT,
@@ -66,7 +67,6 @@ EXIT_EVENTS_DELAY_MS = 3_000
 EXIT_HISTORY_S = 86_400
 _PODMAN_EVENTS = ("died", "remove")
 """Podman's names for the ``die`` and ``destroy`` events."""
-_EXITS = ("die", "died", "oom", "stop")
 _CHANGES = (
     *("create", "start", "die", "oom", "stop", "destroy", "rename", "pause", "unpause"),
     "health_status",
@@ -192,12 +192,12 @@ async def _exit_events(container: str) -> str:
     now_s = clock.time_s()
     since, until = f"{now_s - EXIT_HISTORY_S:.0f}", f"{now_s:.6f}"
     if socket := await client.local_socket():
-        wanted = {"container": [container], "event": _EXITS}
+        wanted = {"container": [container], "event": EXIT_EVENTS}
         with _explained():
             return await client.get(
                 socket, "/events", {"since": since, "until": until, "filters": wanted}
             )
-    filters = (f"container={container}", *(f"event={it}" for it in _EXITS))
+    filters = (f"container={container}", *(f"event={it}" for it in EXIT_EVENTS))
     span = ("--since", "24h", "--until", until)
     return await tools.tool_stdout(
         (

@@ -2,7 +2,8 @@
 
 import hashlib
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import takewhile
 
@@ -24,6 +25,7 @@ PS_FORMAT = "\t".join(
     ("{{.ID}}", "{{.Names}}", *(f'{{{{.Label "{it}"}}}}' for it in (PROJECT, SERVICE, ONE_OFF)))
 )
 """The output format for ``docker ps``."""
+EXIT_EVENTS = ("start", "die", "died", "oom", "stop")
 ID_DIGITS = 12
 DRAINED_SUFFIX = ".drained"
 """The end of the name of a replica that was taken out of rotation."""
@@ -111,6 +113,25 @@ class Config(msgspec.Struct, frozen=True, rename="pascal"):
     labels: dict[str, str] | None = None
     stop_timeout: int | None = None
     """The stop timeout in seconds. If it is not set, Docker uses 10."""
+    user: str = ""
+    working_dir: str = ""
+    exposed_ports: dict[str, object] | None = None
+
+
+class PortBinding(msgspec.Struct, frozen=True, rename="pascal"):
+    """An address of the machine that leads to a container's port."""
+
+    host_ip: str = ""
+    host_port: str = ""
+
+
+class Mount(msgspec.Struct, frozen=True, rename="pascal"):
+    """A volume, or a path of the machine, inside a container."""
+
+    destination: str = ""
+    source: str = ""
+    name: str = ""
+    is_writable: bool = msgspec.field(default=True, name="RW")
 
 
 class RestartPolicy(msgspec.Struct, frozen=True, rename="pascal"):
@@ -133,18 +154,23 @@ class HostConfig(msgspec.Struct, frozen=True, rename="pascal"):
     cpu_shares: int | None = None
     cpuset_cpus: str | None = None
     pids_limit: int | None = None
+    readonly_rootfs: bool = False
+    port_bindings: dict[str, list[PortBinding] | None] | None = None
 
 
 class Endpoint(msgspec.Struct, frozen=True):
     """A container's connection to one network."""
 
     address: str = msgspec.field(default="", name="IPAddress")
+    aliases: list[str] | None = msgspec.field(default=None, name="Aliases")
+    dns_names: list[str] | None = msgspec.field(default=None, name="DNSNames")
 
 
 class NetworkSettings(msgspec.Struct, frozen=True, rename="pascal"):
     """The ``NetworkSettings`` section of a container in the output of ``docker inspect``."""
 
     networks: dict[str, Endpoint] | None = None
+    ports: dict[str, list[PortBinding] | None] | None = None
 
 
 class DockerContainer(msgspec.Struct, frozen=True, rename="pascal"):
@@ -160,6 +186,7 @@ class DockerContainer(msgspec.Struct, frozen=True, rename="pascal"):
     host_config: HostConfig = HostConfig()
     created: str = ""
     network_settings: NetworkSettings = NetworkSettings()
+    mounts: list[Mount] | None = None
 
     @property
     def replica_name(self) -> str:
@@ -296,17 +323,16 @@ def in_project(listed: str, project: str) -> list[str]:
 
 
 def parse_exit_events(events: str) -> ContainerExit:
-    """Return a container's last exit from its ``die``, ``oom`` and ``stop`` events.
+    """Return a container's last exit from its ``EXIT_EVENTS``.
 
-    Podman emits ``died`` instead of ``die``, usually preceded by ``stop`` if the exit was requested.
+    Docker 20 emits ``stop`` after ``die``, and Docker 26 before it, so a stop belongs to the exit
+    between the same two starts. Podman emits ``died`` instead of ``die``, usually after ``stop``.
     """
-    end, out_of_memory, is_ordered = ContainerExit(), False, False
-    for line in events.splitlines():
-        try:
-            event = msgspec.json.decode(line, type=_Event)
-        except msgspec.DecodeError:
-            continue
+    end, out_of_memory, is_ordered, has_died = ContainerExit(), False, False, False
+    for event in parse_events(events):
         match event.action or event.status:
+            case "start":
+                is_ordered = has_died = False
             case "oom":
                 out_of_memory = True
             case "die":
@@ -314,15 +340,15 @@ def parse_exit_events(events: str) -> ContainerExit:
                 how = describe_exit_code(int(code)) if code.isdigit() else ""
                 if out_of_memory and code == str(OUT_OF_MEMORY):
                     how = OOM_KILL
-                end = ContainerExit(how, by_hand=False)
-                out_of_memory = False
+                end = ContainerExit(how, by_hand=is_ordered)
+                out_of_memory, is_ordered, has_died = False, False, True
             case "died":
                 end = ContainerExit(
                     describe_exit_code(event.container_exit_code), by_hand=is_ordered
                 )
                 is_ordered = False
             case "stop":
-                is_ordered = not event.action
+                is_ordered = not has_died
                 end = ContainerExit(end.how, by_hand=True)
             case _:
                 pass
@@ -333,12 +359,22 @@ class _Actor(msgspec.Struct, frozen=True, rename="pascal"):
     attributes: dict[str, str] = {}
 
 
-class _Event(msgspec.Struct, frozen=True, rename="pascal"):
+class ContainerEvent(msgspec.Struct, frozen=True, rename="pascal"):
+    """One of a daemon's events."""
+
     action: str = ""
     actor: _Actor = _Actor()
     status: str = ""
     """Podman's equivalent of ``Action``."""
     container_exit_code: int = 0
+    time: float = msgspec.field(default=0, name="time")
+
+
+def parse_events(lines: str) -> Iterator[ContainerEvent]:
+    """Yield the valid events among lines of JSON."""
+    for line in lines.splitlines():
+        with suppress(msgspec.DecodeError):
+            yield msgspec.json.decode(line, type=ContainerEvent)
 
 
 def state_from_docker(

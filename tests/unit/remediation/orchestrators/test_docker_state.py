@@ -216,3 +216,18 @@ def test_containers_are_found_by_name_or_by_service() -> None:
 def test_containers_that_share_anothers_network_are_found() -> None:
     by_id = container("b" * 64, Name="/sidecar", HostConfig_NetworkMode=f"container:{ID}")
     assert sharing_network(container(), [container(), by_id]) == ["sidecar"]
+
+
+@pytest.mark.parametrize(
+    ("actions", "is_deliberate"),
+    [
+        ("start die stop", True),
+        ("start stop die", True),
+        ("die start stop die", True),
+        ("die stop start die", False),
+        ("stop die start die", False),
+    ],
+)
+def test_a_stop_belongs_to_the_exit_of_the_same_run_in_either_order(actions, is_deliberate):
+    events = "".join(f'{{"Action":"{it}"}}\n' for it in actions.split())
+    assert parse_exit_events(events).by_hand is is_deliberate
