@@ -52,6 +52,8 @@ class ServiceTarget(msgspec.Struct, frozen=True, kw_only=True):
     configured_name: str = ""
     """The service's name in the settings, if ``name`` is the orchestrator's spelling of it."""
     is_monitored_only: bool = False
+    container_key: str = ""
+    """Identifies the records of its containers, also while none of them runs."""
 
 
 class ServiceFiles(msgspec.Struct, frozen=True, kw_only=True):

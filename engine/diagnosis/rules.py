@@ -6,7 +6,12 @@ from typing import NamedTuple
 
 from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing
 from engine.changes.verdicts.ids import Reason
-from engine.checks.sites.catalogue import DENIED_PATH, MISSING_PATH, SECURITY_DENIAL
+from engine.checks.sites.catalogue import (
+    DEFINITION_CHECKS,
+    DENIED_PATH,
+    MISSING_PATH,
+    SECURITY_DENIAL,
+)
 from engine.checks.sites.walk_causes import EXITED, NO_LISTENER, UNREACHABLE, WALK_CAUSES
 from engine.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.checks.traffic.saturation import SATURATION
@@ -96,6 +101,7 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
         finding.check.id in MEMORY_CHECKS
         or finding.check.id in (DENIED_PATH.id, MISSING_PATH.id, SECURITY_DENIAL.id)
         or (finding.check.id == SATURATION.id and deployment.standing is Standing.BLAMED)
+        or finding.check in DEFINITION_CHECKS
         or finding.check.fault is FaultKind.CRASH
         or (finding.check.id == DNS_CHECK and not SETTINGS_KINDS.isdisjoint(deployment.kinds))
     )

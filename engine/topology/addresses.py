@@ -23,10 +23,12 @@ class AddressBook:
         self._owners: dict[tuple[int, Address], list[str]] = defaultdict(list)
         self._by_socket: dict[str, list[str]] = defaultdict(list)
         self._by_host_name: dict[str, list[ServiceReading]] = defaultdict(list)
+        self._containers: dict[str, str] = {}
         for it in readings:
             self._add(it)
 
     def _add(self, reading: ServiceReading) -> None:
+        self._containers |= dict.fromkeys(reading.container_hosts, reading.name)
         for name in reading.host_names:
             self._by_host_name[name].append(reading)
         for address in reading.published:
@@ -41,16 +43,18 @@ class AddressBook:
             self._by_socket[reading.socket_ids.get(path, path)].append(reading.name)
 
     def services_at(self, caller: ServiceReading, address: Address) -> tuple[str, ...]:
-        """Return the running services that receive a connection from ``caller`` to ``address``."""
+        """Return the services that receive, or should receive, a connection from ``caller`` to ``address``."""
         if address.path:
             key = caller.socket_ids.get(address.path, address.path)
             return tuple(dict.fromkeys(self._by_socket.get(key, ())))
         named = self._by_host_name.get(address.host, ())
-        if found := [it.name for it in named if it.container_networks & caller.container_networks]:
-            return tuple(found)
+        if near := [it for it in named if it.container_networks & caller.container_networks]:
+            return tuple(it.name for it in [it for it in near if it.networks] or near)
         for network, bound in self._bindings(caller, address):
             if (owners := self._owners.get((network.id, bound))) or bound in network.listening:
                 return tuple(dict.fromkeys(owners or ()))
+        if address.host in self._containers and address.host not in caller.resolved:
+            return (self._containers[address.host],)
         return self.peers.services_at(
             (it.host for it in self.remote(caller, address)), address.port
         )

@@ -28,6 +28,8 @@ class ServiceReading(msgspec.Struct, frozen=True, kw_only=True):
     """The names by which other containers reach the service."""
     container_networks: frozenset[str] = frozenset()
     """The container networks in which ``host_names`` are valid."""
+    container_hosts: frozenset[str] = frozenset()
+    """The own names and the IP addresses of its containers, whether or not they listen."""
     published: frozenset[Address] = frozenset()
     """The addresses of the machine that lead to the service's containers."""
     accepted: frozenset[Address] = frozenset()

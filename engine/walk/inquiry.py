@@ -20,6 +20,8 @@ from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
 from engine.walk import waits
 from engine.walk.addresses import WEB_PORTS, is_local, is_same, parsed, shown
+from engine.walk.container_causes import with_settings
+from engine.walk.containers import ContainerTests
 from engine.walk.denials import blocks_connection, denial_cause
 from engine.walk.errors import (
     RELAYED,
@@ -33,7 +35,7 @@ from engine.walk.mentions import MentionTests
 from engine.walk.model import Cause, Denial, Step, StepResult, System, WalkedService, not_checked
 from engine.walk.paths import path_cause, with_repair
 from engine.walk.relevance import connection_error, rival_of, stopped_store
-from engine.walk.starts import MAX_ERRORS, StartTests
+from engine.walk.starts import MAX_ERRORS, StartTests, killed
 from engine.walk.suspects import newest_changes, suspected, unproven_cause
 
 MAX_ADDRESSES, MAX_STOPPED, MAX_LISTENERS = 6, 8, 64
@@ -71,10 +73,12 @@ class Inquiry:
         self._asked: dict[str, Cause | None] = {}
         self._connections: dict[tuple[str, Address], int | None] = {}
         self._idle: dict[str, Cause | None] = {}
+        self._decisive: dict[str, LoggedError] = {}
         self.steps: list[Step] = []
         self.mentions = MentionTests(system, self.steps)
         self._starts = StartTests(system, self.steps, self._test_error)
         self._confined: dict[tuple[str, Address], Cause] = {}
+        self.containers = ContainerTests(services, system, self)
 
     def ask(
         self, name: str, directory: str = "", proxy: str = "", *, tests_calls: bool = True
@@ -85,10 +89,14 @@ class Inquiry:
             self._asked[name] = None
             if service.is_running:
                 causes = self._causes(service, directory, proxy, tests_calls=tests_calls)
-                self._asked[name] = self._first_confirmed(causes)
+                cause = self._first_confirmed(causes)
             else:
-                self._asked[name] = self._starts.why_not_running(service)
+                cause = self._starts.why_not_running(service)
+            self._asked[name] = cause and self._with_settings(cause, service)
         return self._asked.get(name)
+
+    def _with_settings(self, cause: Cause, service: WalkedService) -> Cause:
+        return with_settings(cause, service, self._decisive.get(service.name))
 
     def _first_confirmed(self, causes: Iterator[Cause | None]) -> Cause | None:
         """Return the first confirmed cause, and run no test after it. Otherwise return the first suspect."""
@@ -119,6 +127,8 @@ class Inquiry:
             service, earlier[: MAX_ERRORS - len(own)], directory, doubtful
         )
         yield from self._own_listeners(service)
+        if symptom.is_failing and tests_calls:
+            yield from self.containers.test_calls(service, symptom.lines, has_error=bool(own))
         for address in service.calls[: 4 * MAX_ADDRESSES] if tests_calls else ():
             cause = None if _is_inside(service, address) else self._test_call(name, address)
             # A logged error says more than an address that may be an unused setting.
@@ -251,8 +261,10 @@ class Inquiry:
         """Test what an error mentions. Any error but the decisive one may be an old, harmless one."""
         mark = len(self.steps)
         self.steps.append(Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error)))
-        cause = self._test_mentions(service, error)
+        cause = self.containers.test_error(service, error, is_current=is_first)
+        cause = cause or self._test_mentions(service, error)
         if is_first:
+            self._decisive[service.name] = error
             return cause
         if cause is None or not (cause.is_new or self._symptom.is_failing):
             del self.steps[mark:]
@@ -281,13 +293,15 @@ class Inquiry:
 
     def _test_call(self, name: str, address: Address) -> Cause | None:
         """Test a dependency that no error mentions."""
+        if self._services[name].records and self.containers.links.link(name, address).problem:
+            return None  # The tests of containers weigh that problem.
         is_tested = self._symptom.is_failing and is_local(address) and not address.path
         if (is_tested or self._system.seems_broken(name, address)) and self.connect(name, address):
             return _unless_old(self.why_unreachable(name, address))
-        if is_tested and not any(it.is_running for it in self.listening_at(address)):
+        if is_tested and not any(it.is_running for it in self.listening_at(address, name)):
             return _unless_old(self.ask_owner(address))
         # An asynchronous server waits for no single socket, so each callee is asked.
-        callees = (it for it in self.listening_at(address) if it.is_running)
+        callees = (it for it in self.listening_at(address, name) if it.is_running)
         return _unless_old(next(filter(None, (self.ask(it.name) for it in callees)), None))
 
     def _unreachable_dependency(
@@ -346,7 +360,11 @@ class Inquiry:
         if (caller, address) not in self._connections:
             self._connections[caller, address] = self._system.connect(caller, address)
         number, name = self._connections[caller, address], f"{caller} → {shown(address)}"
-        if number is None:
+        if not number and (
+            problem := self.containers.hidden_by_connection(caller, address, number)
+        ):
+            number, step = errno.EHOSTUNREACH, Step(name, StepResult.FAILED, problem)
+        elif number is None:
             step = not_checked(name, self._system.obstacle(caller, address))
         elif number:
             step = Step(name, StepResult.FAILED, os.strerror(number).lower())
@@ -386,7 +404,11 @@ class Inquiry:
 
     def remote_address(self, caller: str, address: Address) -> str:
         """Return ``IP:PORT`` if the address may be that of another machine, and otherwise ""."""
-        if is_local(address) or self.listening_at(address):
+        if (
+            is_local(address)
+            or self.listening_at(address)
+            or self.containers.links.link(caller, address).target
+        ):
             return ""
         try:
             return str(Address(str(ip_address(address.host)), address.port))
@@ -394,9 +416,15 @@ class Inquiry:
             found = self._system.resolve(caller, address.host)
             return str(Address(found[0], address.port)) if found else ""
 
-    def listening_at(self, address: Address) -> list[WalkedService]:
-        """Return the services that listen on an address, or that last did."""
-        services = self._possible_servers(address)
+    def listening_at(self, address: Address, caller: str = "") -> list[WalkedService]:
+        """Return the services that listen on an address of ``caller``, or that last did."""
+        services, links = self._possible_servers(address), self.containers.links
+        if server := links.service_of(links.link(caller, address).target):
+            return [server]
+        if links.records and is_local(address) and not address.path:
+            services = [
+                it for it in services if links.network_of(it.name) is links.network_of(caller)
+            ]
         return [it for it in services if any(is_same(address, at) for at in it.listeners)]
 
     def _possible_servers(self, address: Address) -> list[WalkedService]:
@@ -405,10 +433,12 @@ class Inquiry:
 
     def why_unreachable(self, caller: str, address: Address) -> Cause | None:
         """Explain a connection that has failed."""
-        if confined := self._confined.get((caller, address)):
-            return confined
+        if known := self._confined.get((caller, address)) or self.containers.why_unreachable(
+            caller, address
+        ):
+            return known
         number, name = self._connections.get((caller, address)), shown(address)
-        servers = self.listening_at(address)
+        servers = self.listening_at(address, caller)
         involved = tuple(dict.fromkeys((*(it.name for it in servers[:1]), caller)))
         if address.path and number == errno.EACCES:
             test = self._system.test_path(caller, address.path, writes=True)
@@ -443,7 +473,7 @@ class Inquiry:
         name = server.name
         # The map keeps the listeners of a process that has exited, as in a crash loop.
         if not self._system.holds_listener(name, address):
-            return self._why_idle(server) if errors_in(self._system.last_lines(name)) else None
+            return self.why_idle(server) if errors_in(self._system.last_lines(name)) else None
         if not self._system.seems_broken(caller, address):
             return None  # The service has created the file since the connection failed.
         summary = f"{name} listens on {address.path}, but that file no longer exists."
@@ -471,7 +501,7 @@ class Inquiry:
         # A manager reports a service in a crash loop as running.
         starting = [it for it in services if self._is_restarting(it)][:MAX_STOPPED]
         looping = [it for it in starting if errors_in(self._system.last_lines(it.name))]
-        if len(looping) == 1 and (cause := self._why_idle(looping[0])):
+        if len(looping) == 1 and (cause := self.why_idle(looping[0])):
             guess = f"A service that has just started may be its server: {cause.summary}"
             cause = replace(cause, is_confirmed=False, summary=summary, evidence="")
             return cause.with_evidence(guess)
@@ -537,18 +567,22 @@ class Inquiry:
             if any(is_same(address, it) for it in in_use) or (
                 errors and not _was_refused(errors, address) and names_address(definition, address)
             ):
-                return self._why_idle(service)
+                return self.why_idle(service)
         # A convention, such as a well-known port, is no proof.
         label = address.path or self._system.port_name(address.port)
         named = (it for it in stopped if _stem(it) in label)
         return suspected(next(filter(None, map(self.ask, named)), None))
 
-    def _why_idle(self, service: WalkedService) -> Cause | None:
+    def why_idle(self, service: WalkedService) -> Cause | None:
         """Ask a running service once why it does not listen. Its errors may lead back to it."""
         if service.name not in self._idle:
             self._idle[service.name] = None
-            self.steps.append(Step(f"{service.name} does not listen", StepResult.FAILED))
-            self._idle[service.name] = self._starts.why_no_start(service)
+            state = "has just crashed" if service.has_just_crashed else "does not listen"
+            ended = service.record.exit if service.record and service.has_just_crashed else ""
+            self.steps.append(Step(f"{service.name} {state}", StepResult.FAILED, ended))
+            service = replace(service, exit=ended or service.exit)
+            cause = killed(service) or self._starts.why_no_start(service)
+            self._idle[service.name] = self._with_settings(cause, service)
         return self._idle[service.name]
 
     def _followable(
@@ -577,7 +611,7 @@ class Inquiry:
             if address is not None and address not in service.listeners:
                 if self.connect(name, address):
                     return self.why_unreachable(name, address)
-                callees = (self.ask(it.name) for it in self.listening_at(address))
+                callees = (self.ask(it.name) for it in self.listening_at(address, name))
                 cause = next(filter(None, callees), None)
                 if cause := cause or self.ask_owner(address) or self.ask_holder(address):
                     return cause

@@ -12,9 +12,10 @@ from engine.checks.evidence.model import ProcessState
 from engine.checks.model import CheckedObject
 from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.targets import PageTarget
+from engine.topology.containers import ContainerRecord
 from engine.topology.health import Availability
 from engine.topology.model import Site
-from engine.topology.proxy.model import Address
+from engine.topology.proxy.model import Address, ProxyConfig
 from engine.walk.repairs import Repair
 
 NEW_S = 3_600
@@ -150,6 +151,20 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """The command that prints how its platform starts it."""
     is_remote: bool = False
     """Whether it runs outside this machine. Its platform then states its addresses and runs its tests."""
+    container_key: str = ""
+    records: tuple[ContainerRecord, ...] = ()
+    """Its containers, dead or alive."""
+    neighbours: tuple[ContainerRecord, ...] = ()
+    """All containers of its machine, if it has any itself."""
+    has_just_crashed: bool = False
+    """Whether its platform has just restarted it, so that the previous run explains more."""
+    new_since_s: float = 0
+    """A container that has changed after this Unix time counts as new."""
+
+    @property
+    def record(self) -> ContainerRecord | None:
+        """The container that shows the service's state best."""
+        return next(iter(self.records), None)
 
 
 class FailedVisits(NamedTuple):
@@ -402,6 +417,18 @@ class System(Protocol):
 
     def own_addresses(self, service: str) -> Sequence[Address]:
         """Return where a service listens inside a network of its own, as a container has."""
+        ...
+
+    def listeners_in(self, pid: int) -> Sequence[Address] | None:
+        """Return the TCP listeners in the network of a container's process, or None if it has ended."""
+        ...
+
+    def proxy_config(self, service: str) -> ProxyConfig:
+        """Return the present configuration of a proxy, or an empty one."""
+        ...
+
+    def upstream_position(self, service: str, address: Address) -> str:
+        """Return the file and line in which a proxy names an upstream, or ""."""
         ...
 
     def visitor_firewall(self, site: Site) -> FirewallTest:

@@ -9,6 +9,8 @@ from engine.checks.model import CheckedObject
 from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import INVALID_CONFIGURATION
 from engine.core.exit_codes import exit_in
+from engine.topology.containers import ContainerState
+from engine.walk.container_causes import absence
 from engine.walk.errors import LoggedError, decisive_error, errors_in, quoted
 from engine.walk.mentions import CONFINEMENT, MentionTests
 from engine.walk.model import NEW_S, Cause, Step, StepResult, System, WalkedService, not_checked
@@ -26,6 +28,15 @@ class _ErrorTest(Protocol):
     ) -> Cause | None: ...
 
 
+def killed(service: WalkedService) -> Cause | None:
+    """Return the signal or the lack of memory that has ended a service, as a cause."""
+    name, ended = service.name, exit_in(service.exit)
+    if ended.signal not in (9, 15) and not ended.is_out_of_memory:
+        return None
+    subject, summary = CheckedObject("service", name), f"{name} was killed ({service.exit})."
+    return Cause(True, subject, summary, service.log_command, (name,), True, walk_causes.KILLED.id)
+
+
 class StartTests:
     """The tests of one walk that concern the start of a service."""
 
@@ -41,14 +52,13 @@ class StartTests:
         self._steps.append(
             Step(f"{name} is not running", StepResult.FAILED, reason, down_service=name)
         )
-        ended = exit_in(service.exit)
-        if not service.was_stopped and (ended.signal in (9, 15) or ended.is_out_of_memory):
-            summary = f"{name} was killed ({reason})."
-            return Cause(
-                True, subject, summary, service.log_command, (name,), True, walk_causes.KILLED.id
-            )
+        if service.record and service.record.state in (
+            ContainerState.MISSING,
+            ContainerState.CREATED,
+        ):
+            return replace(absence(service.record), services=(name,))
         if not service.was_stopped:
-            return self.why_no_start(service)
+            return killed(service) or self.why_no_start(service)
         if (unmet := self._unit_path(name)) and unmet.is_confirmed:
             return unmet
         summary, kind = f"{name} was stopped.", walk_causes.STOPPED.id

@@ -27,6 +27,7 @@ from engine.walk.model import (
     Walk,
     WalkedService,
 )
+from engine.walk.routes import ContainerRoutes
 from engine.walk.suspects import (
     fixed_error,
     lost_index,
@@ -58,7 +59,9 @@ def walk_site(
     response = system.request(page) if served is None else Response(served, {}, {})
     response = _as_failure(response) if is_down else response
     login = page.login_route(response.result.hops, response.result.status)
-    result, site, page = response.result, page.site, page.after(response.result.hops)
+    routes = ContainerRoutes(page.after(response.result.hops), services, system)
+    response = routes.judged(response)
+    result, site, page = response.result, page.site, routes.page
     symptom = _symptom(response, visits)
     inquiry = Inquiry(services, system, symptom)
     inquiry.steps += _resolution(site, system)
@@ -71,7 +74,7 @@ def walk_site(
         is_timeout = symptom.is_timeout or result.status == 503
         return Walk(site.name, state, summary, steps, cause, is_timeout=is_timeout)
 
-    cause, is_gone = _follow(page, response, inquiry, services, system)
+    cause, is_gone = _follow(routes, response, inquiry, services, system)
     if not (result.is_failure or is_gone or cause) and has_worked:
         cause = _lost_page(page, result, system)
         is_gone = cause is not None
@@ -106,8 +109,11 @@ def walk_site(
         return ended(state, f"responds ({what}), but its application logs an error", found.cause)
     if result.is_complete and (file := unfinished_index(page, system)):
         return ended(Availability.DOWN, f"serves an incomplete page ({what})", file)
-    if dead:
-        return ended(Availability.UNKNOWN, without_backend, suspected(dead))
+    if hidden := dead or inquiry.containers.hidden_problem(site.callees):
+        summary = (
+            without_backend if dead else f"responds ({what}), but a container behind it has failed"
+        )
+        return ended(Availability.UNKNOWN, summary, suspected(hidden))
     state, summary = _behind_firewall(*_verdict(result, what, visits), firewall)
     return ended(state, summary, firewall.cause or cause)
 
@@ -243,13 +249,14 @@ def _resolution(site: Site, system: System) -> Iterator[Step]:
 
 
 def _follow(
-    page: PageTarget,
+    routes: ContainerRoutes,
     response: Response,
     inquiry: Inquiry,
     services: Mapping[str, WalkedService],
     system: System,
 ) -> tuple[Cause | None, bool]:
     """Follow the request from the proxy onward, and return whether the page is certainly gone."""
+    page = routes.page
     site, route, result = page.site, page.route, response.result
     hop = f"TLS, {site.proxy}" if site.is_tls else site.proxy
     if not result.is_connected:
@@ -257,6 +264,10 @@ def _follow(
         rule = system.firewall(site.proxy, site.address) if site.address else None
         return rule or inquiry.ask(site.proxy, tests_calls=False), True
     inquiry.steps.append(Step(hop, StepResult.PASSED))
+    if routes.is_missing(result.status):
+        return routes.why_missing(inquiry), True
+    if result.is_failure and (cause := routes.wrong_address(response, inquiry)):
+        return cause, False
     upstreams = route.upstreams[:MAX_ADDRESSES] if route is not None else ()
     failing = [it for it in upstreams if inquiry.connect(site.proxy, it)]
     directory = route.directory if route is not None else ""
@@ -279,12 +290,14 @@ def _follow(
     # Another process may hold the address of a service that could not start.
     if cause := next(filter(None, map(inquiry.ask_owner, filter(is_local, upstreams))), None):
         return cause if len(upstreams) == 1 else suspected(cause), False
-    backends = [it.name for at in upstreams for it in inquiry.listening_at(at)]
+    backends = [it.name for at in upstreams for it in inquiry.listening_at(at, site.proxy)]
     if not backends and (cause := next(filter(None, map(inquiry.ask_holder, upstreams)), None)):
         return cause, False
     backends += (it for it in (*page.callees, *site.callees) if it in services and upstreams)
     causes = [inquiry.ask(it, directory, site.proxy) for it in dict.fromkeys(backends)]
-    cause = _best(causes) or inquiry.ask(site.proxy, directory, tests_calls=False)
+    cause = _best([*causes, routes.wrong_scheme(result.status)]) or inquiry.ask(
+        site.proxy, directory, tests_calls=False
+    )
     return cause or fixed_error(page, result.status, system), False
 
 

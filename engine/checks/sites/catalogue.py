@@ -1,5 +1,7 @@
 """The checks of the sites, ports and external dependencies on the map. No I/O."""
 
+from msgspec.structs import replace
+
 from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import Check, CheckRole
 from engine.core.types import FaultKind
@@ -130,8 +132,62 @@ SECURITY_DENIAL = Check(
     opens_incident=False,
     is_reproduced=True,
 )
+
+
+def _of_containers(
+    name: str, title: str, why: str, fault: FaultKind = FaultKind.UNREACHABLE
+) -> Check:
+    return replace(BLOCKED_CONNECTION, id=f"walk.{name}", title=title, why=why, fault=fault)
+
+
+NO_NETWORK = _of_containers(
+    "network", "A container lacks a network or an alias", "Its callers cannot reach it."
+)
+AMBIGUOUS_NAME = _of_containers(
+    "ambiguous_name",
+    "Containers of two projects have one host name",
+    "A caller reaches the wrong one.",
+)
+WRONG_ADDRESS = _of_containers(
+    "address",
+    "A container does not listen where its caller connects",
+    "A name, a port or a listen address is wrong.",
+)
+WRONG_LABEL = _of_containers(
+    "label", "A container has a wrong label for its proxy", "The proxy has no working route to it."
+)
+BROKEN_HEALTH_CHECK = _of_containers(
+    "health_check", "A container's health check cannot run", "The proxy drops its route."
+)
+REJECTED_LOGIN = replace(
+    _of_containers(
+        "login",
+        "A data store rejects a container's login",
+        "The requests that need data fail.",
+        FaultKind.ERRORS,
+    ),
+    cause="credential-refused",
+)
+STALE_ADDRESS = replace(
+    _of_containers(
+        "stale_address",
+        "A proxy uses a container's former address",
+        "Requests fail until the proxy is reloaded.",
+        FaultKind.ERRORS,
+    ),
+    restart_helps=True,
+)
+DEFINITION_CHECKS = (
+    NO_NETWORK,
+    AMBIGUOUS_NAME,
+    WRONG_ADDRESS,
+    WRONG_LABEL,
+    BROKEN_HEALTH_CHECK,
+    REJECTED_LOGIN,
+)
+"""The problems that a change of a container's definition or image can cause."""
 WALK_CHECKS = (
     *(DENIED_PATH, MISSING_PATH, BLOCKED_CONNECTION, LOST_LISTENER),
-    *(INVALID_CONFIGURATION, FILE_LOCK, SECURITY_DENIAL),
+    *(INVALID_CONFIGURATION, FILE_LOCK, SECURITY_DENIAL, *DEFINITION_CHECKS, STALE_ADDRESS),
 )
 CHECKS = (SITE_DOWN, SITE_CHANGED, SITE_REMOVED, PORT_UNRESPONSIVE, UNRESPONSIVE, *WALK_CHECKS)

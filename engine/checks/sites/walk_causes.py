@@ -142,11 +142,31 @@ PAGE_FILE = _kind(
     FaultKind.ERRORS,
 )
 
+NO_CONTAINER = _kind(
+    "no_container",
+    "A service has no running container",
+    "It was removed, or was never started.",
+    FaultKind.CRASH,
+)
+STARTING = _kind(
+    "starting",
+    "A container has not yet passed its health check",
+    "Its proxy has no route to it until then.",
+    FaultKind.ERRORS,
+)
+UNHEALTHY = _kind(
+    "unhealthy",
+    "A container fails its health check",
+    "Its proxy has dropped the route to it.",
+    FaultKind.ERRORS,
+    restart_helps=True,
+)
+
 WALK_CAUSES: Mapping[str, Check] = {
     it.id: it
     for it in (
         *(*WALK_CHECKS, KILLED, STOPPED, EXITED, SUSPENDED),
-        *(THROTTLED, NO_LISTENER, UNREACHABLE, UNRESOLVED),
+        *(THROTTLED, NO_LISTENER, UNREACHABLE, UNRESOLVED, NO_CONTAINER, STARTING, UNHEALTHY),
         *(FILE_SYSTEM, RUNTIME_PATH, CONFINED, WAITING, LOGGED_ERROR, PROXY_RESPONSE, PAGE_FILE),
         *(it for it in checks_of(Role.PLATFORM) if it.is_reproduced),
     )
@@ -164,6 +184,26 @@ _ADVICE = {
     (catalogue.INVALID_CONFIGURATION.id, "path"): "correct {object}, and start {service}",
     (catalogue.FILE_LOCK.id, ""): "end the process that holds the lock, or let it finish",
     (catalogue.SECURITY_DENIAL.id, ""): "allow that access in the security policy of {service}",
+    (
+        catalogue.NO_NETWORK.id,
+        "",
+    ): "put both containers into one network, and deploy {service} again",
+    (
+        catalogue.AMBIGUOUS_NAME.id,
+        "",
+    ): "take the other {object} out of the shared network, or use the container's full name",
+    (catalogue.WRONG_ADDRESS.id, ""): "make the caller's address and the listen address agree",
+    (catalogue.WRONG_LABEL.id, ""): "correct the label {object}, and deploy its container again",
+    (
+        catalogue.BROKEN_HEALTH_CHECK.id,
+        "",
+    ): "use a health check whose program is in the image of {service}",
+    (
+        catalogue.REJECTED_LOGIN.id,
+        "",
+    ): "give {service} the login that {object} has, or change it there",
+    (catalogue.STALE_ADDRESS.id, ""): "reload {service}",
+    (NO_CONTAINER.id, ""): "deploy {object} again",
     (NO_LISTENER.id, ""): "start the server for that address, or correct the address",
     (UNRESOLVED.id, ""): "correct the host name in the configuration of {service} or in DNS",
     (FILE_SYSTEM.id, "path"): "make the file system of {object} writable, or free space on it",

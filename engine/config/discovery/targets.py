@@ -1,6 +1,7 @@
 """Describes discovered services for the collectors of the checks."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 import msgspec
 
@@ -52,5 +53,14 @@ def service_target(
         calls=tuple(calls),
         is_monitored_only=kind is not None and kind.is_monitored_only,
         is_job=service.job,
+        container_key=_container_key(service),
         configured_name=internal_name(service.name),
     )
+
+
+def _container_key(service: DiscoveredService) -> str:
+    kind = binding_type(service.resource)
+    with suppress(Malformed, msgspec.ValidationError):
+        if kind is not None and kind.is_container:
+            return msgspec.convert(service.resource, kind).container_key
+    return ""

@@ -1,143 +1,196 @@
-"""Reads the labels and addresses of containers, with read-only requests to Docker's socket."""
+"""Reads the record of each container, with read-only requests to Docker's socket."""
 
 import re
-from collections.abc import Callable
+import threading
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
-from typing import TypeVar
-from urllib.parse import quote
+from typing import Any, TypeVar
+from urllib.parse import quote, urlencode
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.host.files import real_path
+from engine.host import clock
+from engine.host.files import real_path, regular_text
 from engine.host.identity import own_variable
+from engine.host.processes import proc_text
 from engine.host.readings import reading
 from engine.integrations.docker import client
-from engine.topology.proxy.containers import TIMEOUT_S, ContainerAddresses, ContainerReader
-from engine.topology.proxy.directives import Container
-from engine.topology.proxy.model import Address
+from engine.integrations.docker.compose_files import DefinedService, defined_services
+from engine.integrations.docker.pins import CONFIG_FILES_LABEL, ENV_FILE_LABEL, WORKING_DIR_LABEL
+from engine.integrations.docker.records import ContainerVariables, missing_record, record_of
+from engine.integrations.docker.state import (
+    EXIT_EVENTS,
+    PROJECT,
+    ContainerExit,
+    DockerContainer,
+    parse_events,
+    parse_exit_events,
+)
+from engine.topology.containers import ContainerRecord
+from engine.topology.proxy import containers
+from engine.topology.proxy.containers import ContainerReader
 
 DOCKER_SOCKET = "/var/run/docker.sock"
 MAX_RESPONSE_BYTES, MAX_VALUES = 16 << 20, 1_000_000
+MAX_CONTAINERS, MAX_FILE_BYTES = 1_024, 256 << 10
+REMOVED_KEPT_S = 3_600
+"""For this long after its last container, a project's services count as missing. Then it is retired."""
 _SOCKET_PROXY = re.compile(r"(?:tcp|http)://(?:[\w-]+|127\.0\.0\.1):\d+/?")
 T = TypeVar("T")
-
-
-class _Network(msgspec.Struct, rename="pascal"):
-    address: str = msgspec.field(default="", name="IPAddress")
-    aliases: list[str] | None = None
-
-
-class _Binding(msgspec.Struct, rename="pascal"):
-    host_ip: str
-    host_port: str
-
-
-class _NetworkSettings(msgspec.Struct, rename="pascal"):
-    networks: dict[str, _Network] | None = None
-    ports: dict[str, list[_Binding] | None] | None = None
-
-
-class _Config(msgspec.Struct, rename="pascal"):
-    exposed_ports: dict[str, object] | None = None
-
-
-class _Port(msgspec.Struct, rename="pascal"):
-    private_port: int = 0
 
 
 class _Listed(msgspec.Struct, rename="pascal"):
     id: str
     state: str
     names: list[str] | None = None
-    labels: dict[str, str] | None = None
-    ports: list[_Port] | None = None
-    network_settings: _NetworkSettings | None = None
+    network_settings: Any = None
 
 
-class _Inspected(msgspec.Struct, rename="pascal"):
-    """The part of a description without the container's variables, which may hold passwords."""
+class _Daemon:
+    """The records of one daemon. A container is inspected again when its entry in the list changes."""
 
-    name: str = ""
-    config: _Config | None = None
-    network_settings: _NetworkSettings | None = None
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+        self._known: dict[str, tuple[_Listed, ContainerRecord]] = {}
+        self._projects: dict[str, tuple[float, Mapping[str, str]]] | None = None
+        """When each project last had a container, and that container's labels."""
 
+    def records(self, path: Path, deadline: float, *, is_fresh: bool) -> list[ContainerRecord]:
+        listed = ask_docker(path, "/containers/json?all=1", list[_Listed], deadline)
+        ranked = sorted(listed, key=lambda it: it.state != "running")
+        current = {it.id: it for it in ranked[:MAX_CONTAINERS]}
+        self._known = {key: it for key, it in self._known.items() if key in current}
+        for key, entry in current.items():
+            before, record = self._known.pop(key, (None, None))
+            if entry != before or (is_fresh and entry.state != "exited"):
+                record = _inspect(path, key, deadline)
+            if record is not None:
+                self._known[key] = entry, record
+        found = sorted((it for _, it in self._known.values()), key=lambda it: it.created_s)
+        return sorted(self._completed(found, path, deadline), key=lambda it: it.name)
 
-class _Listing:
-    """Lists the containers again and again, and asks only once for the ports of a stopped one."""
-
-    def __init__(self, resolve: Callable[[str], Path], label_prefix: str) -> None:
-        self._resolve, self._label_prefix = resolve, label_prefix
-        self._exposed: dict[str, list[int]] = {}
-
-    def __call__(self, endpoint: str, deadline: float) -> list[Container] | str:
-        try:
-            if _SOCKET_PROXY.fullmatch(endpoint):  # It stands for this machine's daemon.
-                path = Path(real_path(DOCKER_SOCKET))
-            else:
-                path = self._resolve(endpoint.removeprefix("unix://") or DOCKER_SOCKET)
-            # The proxy's user chooses the path, and must not direct root to another kind of server.
-            if path.name not in ("docker.sock", "podman.sock"):
-                return "the endpoint is not a local docker.sock or podman.sock"
-            listed = sorted(_list(path, deadline), key=lambda it: it.id)
-            return [self._container(it, path, deadline) for it in listed]
-        except OSError as error:
-            return error.strerror or "Docker does not respond"
-        except (Malformed, ValueError):
-            return "Docker's response is invalid"
-
-    def _container(self, listed: _Listed, path: Path, deadline: float) -> Container:
-        labels, ports = listed.labels or {}, [it.private_port for it in listed.ports or ()]
-        if not ports and any(it.startswith(self._label_prefix) for it in labels):
-            if listed.id not in self._exposed:  # The list has no ports for a stopped container.
-                config = _inspect(path, listed.id, deadline).config or _Config()
-                self._exposed[listed.id] = [
-                    int(it.partition("/")[0]) for it in config.exposed_ports or ()
-                ]
-            ports = self._exposed[listed.id]
-        networks = (listed.network_settings or _NetworkSettings()).networks or {}
-        addresses = {
-            name: it.address or "127.0.0.1"
-            for name, it in networks.items()
-            if listed.state in ("running", "paused") and (it.address or name == "host")
+    def _completed(
+        self, found: Sequence[ContainerRecord], path: Path, deadline: float
+    ) -> Iterator[ContainerRecord]:
+        """Add the positions in the Compose files, and the services that have no container."""
+        now_s = clock.time_s()
+        if self._projects is None:
+            removed = parse_events(_events(path, {"event": ["destroy"]}, deadline))
+            self._projects = {
+                it.actor.attributes.get(PROJECT, ""): (it.time, it.actor.attributes)
+                for it in removed
+            }
+        seen = self._projects | {it.project: (now_s, it.labels) for it in found}
+        self._projects = {
+            name: it for name, it in seen.items() if name and now_s - it[0] < REMOVED_KEPT_S
         }
-        return Container(
-            min(listed.names or [""], key=len).lstrip("/"), labels, addresses, frozenset(ports)
+        defined = {
+            (project, name): it
+            for project, (_, labels) in self._projects.items()
+            for name, it in _defined(labels).items()
+        }
+        for it in found:
+            own = defined.get((it.project, it.service))
+            yield replace(it, positions=own.positions) if own else it
+        for key in defined.keys() - {(it.project, it.service) for it in found}:
+            if not defined[key].is_optional:
+                yield missing_record(*key, defined[key])
+
+
+def _defined(labels: Mapping[str, str]) -> dict[str, DefinedService]:
+    if not (directory := labels.get(WORKING_DIR_LABEL, "")).startswith("/"):
+        return {}
+    return defined_services(
+        directory,
+        labels.get(CONFIG_FILES_LABEL, "").split(","),
+        (labels.get(ENV_FILE_LABEL) or ".env").split(","),
+        lambda it: (regular_text(it, MAX_FILE_BYTES) or "").removeprefix("\ufeff"),
+    )
+
+
+def _inspect(path: Path, identity: str, deadline: float) -> ContainerRecord | None:
+    if (body := _get(path, f"/containers/{quote(identity, safe='')}/json", deadline)) is None:
+        return None  # The container was removed after it was listed.
+    container, end = bounded_json.read(body, DockerContainer, MAX_VALUES), ContainerExit()
+    if container.restart_count or not container.alive:
+        end = parse_exit_events(
+            _events(path, {"container": [identity], "event": EXIT_EVENTS}, deadline)
         )
+    variables = bounded_json.read(body, ContainerVariables, MAX_VALUES).config.env
+    record = record_of(container, variables or (), end)
+    return record if identity in proc_text(record.pid, "cgroup") else replace(record, pid=0)
 
 
-def _addresses(container: str, deadline: float) -> ContainerAddresses:
-    path = real_path(own_variable("DOCKER_HOST", DOCKER_SOCKET).removeprefix("unix://"))
-    found = _inspect(Path(path), container, deadline)
-    settings = found.network_settings or _NetworkSettings()
-    networks = settings.networks or {}
-    names = (found.name.lstrip("/"), *(at for it in networks.values() for at in it.aliases or ()))
-    published = (
-        Address(it.host_ip, int(it.host_port))
-        for port, bound in (settings.ports or {}).items()
-        for it in bound or ()
-        if port.endswith("/tcp")
+def _events(path: Path, filters: Mapping[str, Sequence[str]], deadline: float) -> str:
+    """Return the past events that Docker still has, which are the last 256."""
+    query = {
+        "since": "1",
+        "until": f"{clock.time_s():.6f}",
+        "filters": msgspec.json.encode(filters),
+    }
+    with suppress(OSError):
+        return (_get(path, f"/events?{urlencode(query)}", deadline) or b"").decode(errors="replace")
+    return ""
+
+
+def _get(path: Path, target: str, deadline: float) -> bytes | None:
+    is_found, body = client.request_pinned(
+        path, target, MAX_RESPONSE_BYTES, containers.TIMEOUT_S, deadline
     )
-    return ContainerAddresses(
-        frozenset(it.lower() for it in names if it), frozenset(networks), frozenset(published)
-    )
+    return body if is_found else None
 
 
-@reading("docker.labelled_containers", classes=(Malformed,))
-def _list(path: Path, deadline: float) -> list[_Listed]:
-    return ask_docker(path, "/containers/json?all=1", list[_Listed], deadline)
+@lru_cache(maxsize=8)
+def _daemon(_socket: tuple[int, int, int]) -> _Daemon:
+    return _Daemon()
 
 
-@reading("docker.container_addresses", classes=(Malformed,))
-def _inspect(path: Path, container: str, deadline: float) -> _Inspected:
-    return ask_docker(path, f"/containers/{quote(container, safe='')}/json", _Inspected, deadline)
+@reading("docker.containers")
+def _records(path: Path, *, is_fresh: bool) -> list[ContainerRecord] | str:
+    deadline = time.monotonic() + 3 * containers.TIMEOUT_S
+    try:
+        socket = path.lstat()  # A proxy reaches the same socket by another path.
+        daemon = _daemon((socket.st_dev, socket.st_ino, socket.st_mtime_ns))
+        with daemon.lock:
+            return daemon.records(path, deadline, is_fresh=is_fresh)
+    except OSError as error:
+        return error.strerror or "Docker does not respond"
+    except (Malformed, ValueError):
+        return "Docker's response is invalid"
+
+
+def own_socket() -> Path:
+    """Return the socket of the daemon that this process uses."""
+    named = client.known_socket() or own_variable("DOCKER_HOST").removeprefix("unix://")
+    return Path(real_path(named if named and not _SOCKET_PROXY.fullmatch(named) else DOCKER_SOCKET))
+
+
+def _at_endpoint(endpoint: str, resolve: Callable[[str], Path]) -> list[ContainerRecord] | str:
+    try:
+        if _SOCKET_PROXY.fullmatch(endpoint):  # It stands for this machine's daemon.
+            path = Path(real_path(DOCKER_SOCKET))
+        else:
+            path = resolve(endpoint.removeprefix("unix://") or DOCKER_SOCKET)
+    except (OSError, ValueError):
+        return "the endpoint's path cannot be resolved"
+    # The proxy's user chooses the path, and must not direct root to another kind of server.
+    if path.name not in ("docker.sock", "podman.sock"):
+        return "the endpoint is not a local docker.sock or podman.sock"
+    return _records(path, is_fresh=False)
 
 
 def ask_docker(path: Path, target: str, kind: type[T], deadline: float) -> T:
     """Send a GET request to the socket at ``path``, which must not be a link, and decode the response."""
-    body = client.get_pinned(path, target, MAX_RESPONSE_BYTES, TIMEOUT_S, deadline)
+    body = client.get_pinned(path, target, MAX_RESPONSE_BYTES, containers.TIMEOUT_S, deadline)
     return bounded_json.read(body, kind, MAX_VALUES)
 
 
-CONTAINER_READER = ContainerReader(_Listing, _addresses)
+CONTAINER_READER = ContainerReader(
+    _at_endpoint, lambda is_fresh: _records(own_socket(), is_fresh=is_fresh)
+)

@@ -1,21 +1,28 @@
-"""Docker's answers to a walk: the output, the start error and the ports of containers."""
+"""Docker's answers to a walk: the output of containers, and the volumes of those that do not run."""
 
 import errno
+import io
+import re
 import shlex
+import tarfile
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from urllib.parse import quote
 
-import msgspec
 from msgspec.structs import replace
 
-from engine.host import clock
-from engine.host.files import real_path
+from engine.host.identity import is_root
+from engine.host.readings import reading
+from engine.host.users import User
 from engine.integrations.docker import client
+from engine.integrations.docker.container_reader import MAX_RESPONSE_BYTES, own_socket
 from engine.integrations.docker.log_stream import FrameDecoder
-from engine.walk.model import WalkedService
+from engine.topology.containers import ContainerRecord
+from engine.walk.model import PathProblem, PathTest, WalkedService
+from engine.walk.read.paths import examine_mount
 from engine.walk.read.platforms import (
     MAX_LINES,
     TOOL_TIMEOUT_S,
@@ -24,41 +31,19 @@ from engine.walk.read.platforms import (
     WalkPlatform,
     query_tool,
 )
+from engine.walk.repairs import Repair
 
-MAX_CONTAINERS, MAX_START_LINES = 2, 50
-MAX_RESPONSE_BYTES = 16 << 20
-_ERROR = "{{.State.Error}}"
-_PORTS = "{{range .HostConfig.PortBindings}}{{range .}}port={{.HostPort}} {{end}}{{end}}"
-
-
-class _State(msgspec.Struct, rename="pascal"):
-    error: str = ""
-
-
-class _PortBinding(msgspec.Struct, rename="pascal"):
-    host_port: str = ""
-
-
-class _HostConfig(msgspec.Struct, rename="pascal"):
-    port_bindings: dict[str, list[_PortBinding] | None] | None = None
-
-
-class _Inspected(msgspec.Struct, rename="pascal"):
-    state: _State = msgspec.field(default_factory=_State)
-    host_config: _HostConfig = msgspec.field(default_factory=_HostConfig)
+MAX_CONTAINERS, MAX_START_LINES = 2, 80
+_COLOUR = re.compile(r"\x1b\[[\d;]{0,20}m")
 
 
 class DockerWalk(WalkPlatform):
-    """Answers the questions about containers and Compose services.
-
-    A running instance asks a local daemon through its socket. Otherwise ``docker`` is started.
-    """
+    """Answers the questions about containers. Only without a local socket is ``docker`` started."""
 
     def __init__(self, failures: dict[str, str]) -> None:
         super().__init__(failures)
-        self._is_answering = self._can_inspect = True
-        self._inspected: dict[tuple[str, str], str] = {}
-        """The answers by container and template. A walk asks for each definition several times."""
+        self._is_answering = True
+        self._users: dict[str, User | None] = {}
 
     @classmethod
     def describe(cls, service: WalkedService, resource: Mapping[str, str]) -> WalkedService:
@@ -83,82 +68,128 @@ class DockerWalk(WalkPlatform):
         for name in service.containers[:MAX_CONTAINERS]:
             rows: list[str] = []
             with self.noting(_output_name(name)):
-                rows = self._logs(name, since_s)
+                rows = self._logs(name, since_s, has_socket=bool(service.records))
             for row in rows:
                 stamp, _, text = row.partition(" ")
                 with suppress(ValueError):
                     found.append(OutputLine(datetime.fromisoformat(stamp).timestamp(), text))
         return sorted(found, key=lambda it: it.at_s)
 
-    def _logs(self, container: str, since_s: float) -> list[str]:
+    def _logs(self, container: str, since_s: float, *, has_socket: bool) -> list[str]:
         if not self._is_answering:
             raise TimeoutError("Docker does not answer")
         try:
-            output = _read_logs(container, since_s)
+            output = (
+                _read_logs(own_socket(), container, since_s)
+                if has_socket
+                else _print_logs(container, since_s)
+            )
         except OSError:
             self._is_answering = False  # Each further call would wait as long.
             raise
         if output is None:
             raise OSError(errno.EIO, "`docker logs` has failed")
-        return output.decode(errors="replace").splitlines()
+        return _COLOUR.sub("", output.decode(errors="replace")).splitlines()
 
     def last_start(self, service: WalkedService, run_id: str) -> LastStart:
+        record = service.record or ContainerRecord(name="")
         # If Docker could not start a container, that container's own output is older.
-        if refusal := self._inspect_stopped(service, _ERROR).strip().splitlines():
+        if refusal := record.start_error.splitlines():
             return LastStart([OutputLine(0, it) for it in refusal], is_complete=True)
-        return LastStart(self.output(service, 0)[-MAX_START_LINES:])
+        lines = self.output(replace(service, containers=service.containers[:1]), 0)
+        if record.is_running and service.has_just_crashed:
+            lines = [it for it in lines if it.at_s <= record.finished_s + 0.1]
+        else:
+            # Docker notes the start after the process has begun, and perhaps after it has failed.
+            lines = [it for it in lines if it.at_s >= record.started_s - 2]
+        return LastStart(lines[-MAX_START_LINES:])
 
     def start_user(self, service: WalkedService) -> None:
         """Return None, because a container has its own files."""
 
-    def definition(self, service: WalkedService) -> str:
-        return self._inspect_stopped(service, _PORTS)
+    def working_directory(self, service: WalkedService) -> str:
+        return service.record.directory if service.record else ""
 
-    def _inspect_stopped(self, service: WalkedService, template: str) -> str:
-        if service.pids or not (service.containers and self._is_answering):
-            return ""
-        key = (service.containers[0], template)
-        if key not in self._inspected and self._can_inspect:
-            try:
-                self._inspected[key] = _inspect(*key)
-            except OSError:
-                self._can_inspect = False  # Each further call would wait as long.
-        return self._inspected.get(key, "")
+    def definition(self, service: WalkedService) -> str:
+        stopped = () if service.pids else service.records
+        return " ".join(f"port={at.port}" for it in stopped for at in it.published)
+
+    def test_path(self, service: WalkedService, path: str, *, writes: bool) -> PathTest | None:
+        """Test a path in the mounts of a container that does not run. Its image is not examined."""
+        if (record := service.record) is None:
+            return None
+        mount = record.mount_of(path)
+        if writes and (mount.is_read_only if mount else record.is_read_only):
+            return PathTest(PathProblem.READ_ONLY, path)
+        if mount is None or not mount.source or not is_root():
+            return None
+        if record.id not in self._users:
+            self._users[record.id] = None
+            with suppress(OSError):
+                self._users[record.id] = _user(own_socket(), record.id, record.user)
+        user = self._users[record.id]
+        return user and examine_mount(mount, user, path, writes=writes)
+
+    def start_repair(self, service: WalkedService, socket: str) -> Repair:
+        stopped = (it for it in service.records if not it.is_running)
+        return Repair(" && ".join(filter(None, (it.start_command for it in stopped))))
 
     def unfreeze_command(self, service: WalkedService, group: str) -> str:
         is_own = service.containers and not group.endswith(".slice")
         return shlex.join(("docker", "unpause", *service.containers)) if is_own else ""
 
 
-def _read_logs(container: str, since_s: float) -> bytes | None:
+@reading("log.container", key=lambda _socket, container, since_s: (container, bool(since_s)))
+def _read_logs(socket: Path, container: str, since_s: float) -> bytes | None:
     """Return a container's last lines with their times, or None if Docker rejects the request."""
-    if socket := client.known_socket():
-        query = f"stdout=1&stderr=1&timestamps=1&tail={MAX_LINES}&since={since_s:.3f}"
-        body = _get(socket, container, f"logs?{query}")
-        return body and FrameDecoder().feed(body)
+    query = f"stdout=1&stderr=1&timestamps=1&tail={MAX_LINES}&since={since_s:.3f}"
+    body = _get(socket, f"/containers/{quote(container, safe='')}/logs?{query}")
+    return body and FrameDecoder().feed(body)
+
+
+def _print_logs(container: str, since_s: float) -> bytes | None:
     options = ("--timestamps", f"--tail={MAX_LINES}", f"--since={since_s:.3f}")
     result = query_tool("docker", "logs", *options, "--", container)
     return None if result.returncode else result.stdout + result.stderr
 
 
-def _inspect(container: str, template: str) -> str:
-    """Return what ``docker inspect`` prints for ``_ERROR`` or ``_PORTS``."""
-    if not (socket := client.known_socket()):
-        shown = query_tool("docker", "inspect", f"--format={template}", "--", container)
-        return shown.stdout.decode(errors="replace")
-    try:
-        found = msgspec.json.decode(_get(socket, container, "json") or b"{}", type=_Inspected)
-    except msgspec.DecodeError:
-        return ""
-    bound = (found.host_config.port_bindings or {}).values()
-    ports = "".join(f"port={it.host_port} " for own in bound for it in own or ())
-    return found.state.error if template == _ERROR else ports
+@reading("docker.user")
+def _user(socket: Path, container: str, setting: str) -> User | None:
+    """Return the user of a container's process, if that is certain.
+
+    It is not if the container starts as root and may switch, or if Docker maps the ids.
+    """
+    name, _, group = setting.partition(":")
+    if name in ("", "0", "root") or (info := _get(socket, "/info")) is None:
+        return None
+    if b"name=userns" in info or b"name=rootless" in info:
+        return None
+    accounts, groups = (_rows(socket, container, it) for it in ("/etc/passwd", "/etc/group"))
+    login, _, uid, gid = next((it for it in accounts if name in it[::2]), ("", "", name, "0"))
+    gid = next((it[2] for it in groups if it[0] == group), group or gid)
+    more = [it[2] for it in groups if login and not group and login in it[3].split(",")]
+    with suppress(ValueError):
+        return User(int(uid), int(gid), tuple(map(int, more)))
+    return None
 
 
-def _get(socket: str, container: str, route: str) -> bytes | None:
-    target = f"/containers/{quote(container, safe='')}/{route}"
-    limits = (MAX_RESPONSE_BYTES, TOOL_TIMEOUT_S, clock.monotonic_s() + TOOL_TIMEOUT_S)
-    is_found, body = client.request_pinned(Path(real_path(socket)), target, *limits)
+def _rows(socket: Path, container: str, file: str) -> list[list[str]]:
+    """Return the first four fields of each line in a container's list of accounts or groups."""
+    body = _get(socket, f"/containers/{quote(container, safe='')}/archive?path={file}") or b""
+    with suppress(tarfile.TarError), tarfile.open(fileobj=io.BytesIO(body), mode="r:") as archive:
+        if (
+            (member := archive.next())
+            and member.isfile()
+            and (content := archive.extractfile(member))
+        ):
+            lines = content.read(MAX_RESPONSE_BYTES).decode(errors="replace").splitlines()
+            return [row[:4] for it in lines if (row := it.split(":"))[3:]]
+    return []
+
+
+def _get(socket: Path, target: str) -> bytes | None:
+    limits = (MAX_RESPONSE_BYTES, TOOL_TIMEOUT_S, time.monotonic() + TOOL_TIMEOUT_S)
+    is_found, body = client.request_pinned(socket, target, *limits)
     return body if is_found else None
 
 

@@ -2,15 +2,20 @@
 
 import posixpath
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.integrations.traefik.labels import label_config
+from engine.integrations.traefik.label_routes import EntryPoint, RouterChecks, with_readable_rule
+from engine.integrations.traefik.labels import (
+    labelled_containers,
+    listed,
+    proxies_among,
+)
 from engine.topology.proxy.audience import Audience, audience_of
-from engine.topology.proxy.directives import ConfigSource, Directive
+from engine.topology.proxy.directives import ConfigSource, Container, Directive
 from engine.topology.proxy.documents import parse_document, parse_keys
 from engine.topology.proxy.guards import Guard
 from engine.topology.proxy.host_rules import HostGuard, HostRule, hosts_of, most_specific_first
@@ -19,6 +24,7 @@ from engine.topology.proxy.model import (
     MAX_LOCATIONS,
     AccessLog,
     Address,
+    LabelledRoute,
     Location,
     ProxyConfig,
     RouteKind,
@@ -51,10 +57,12 @@ def parse(source: ConfigSource) -> ProxyConfig:
             except Malformed as error:
                 problems.append(f"The configuration {path!r} was not read: {error}.")
     enabled = {it.name for it in providers.children if it.arguments != ["false"]}
+    labelled: list[LabelledRoute] = []
     if "docker" in enabled:
-        docker = providers.at("docker")
-        for it in label_config(source.containers(docker.value("endpoint")), docker):
-            routing.add("docker", it)
+        containers = source.containers(providers.at("docker").value("endpoint"))
+        labelled += _add_labels(
+            containers, static, routing, ("docker",) if problems else ("docker", "file")
+        )
     problems += (
         f"The routes of Traefik's provider {it[:40]!r} are not read."
         for it in sorted(enabled - {"file", "docker", "providersthrottleduration"})
@@ -63,12 +71,71 @@ def parse(source: ConfigSource) -> ProxyConfig:
         hosts=tuple(_hosts(static, routing, source.directory)),
         tcp_upstreams=tuple(dict.fromkeys(routing.tcp_upstreams())),
         problems=tuple(problems),
+        labelled_routes=tuple(labelled),
         tls_files=tls_paths(
             source.directory,
             words,
             (posixpath.join(source.directory, it) for it in routing.certificates),
         ),
     )
+
+
+def _add_labels(
+    containers: Sequence[Container],
+    static: Directive,
+    routing: "_Routing",
+    providers: Sequence[str],
+) -> Iterator[LabelledRoute]:
+    """Add the containers' labels to ``routing``, and yield the routes that they ask for."""
+    provider = static.at("providers", "docker")
+    owners = list(labelled_containers(containers, provider))
+    entries = {it.name: entry for it, entry in _entry_points(static)}
+    in_files = {it: routing.names(it) for it in ("middlewares", "services")}
+    checks = RouterChecks(owners, entries, in_files, providers)
+    # An unknown entry point may be that of a second Traefik.
+    is_alone = len(proxies_among(containers)) <= 1 and not provider.value("constraints")
+    for owner in owners:
+        routing.add("docker", owner.config, has_routers=False)
+    for owner, written in ((it, router) for it in owners for router in it.routers):
+        misplaced = checks.misplacement(written) if is_alone else None
+        router = with_readable_rule(checks.relocated(written) if misplaced else written)
+        # Routers of one name stay apart, because each may be that of another site.
+        upstreams = routing.add_router(f"{router.name} {owner.container.name}@docker", router)
+        server = (
+            f"http.services.{router.value('service').lower().partition('@')[0]}.loadbalancer.server"
+        )
+        for hosts, path in _matches(router.value("rule")):
+            yield LabelledRoute(
+                hosts=tuple(map(str.lower, hosts)),
+                path=path,
+                ports=frozenset(port for port, _ in checks.bindings(router)),
+                container=owner.container.name,
+                upstreams=upstreams,
+                problem=next(checks.problems(owner, written), misplaced),
+                port_label=f"traefik.{server}.port",
+                network_label="traefik.docker.network",
+                tls_label=f"traefik.{server}.scheme"
+                * (owner.labels.get(f"{server}.scheme") == "https"),
+            )
+
+
+def _entry_points(static: Directive) -> Iterator[tuple[Directive, EntryPoint]]:
+    entries = static.at("entrypoints").children or parse_keys([("http.address", ":80")]).children
+    defaults = [it.name for it in entries if it.value("asdefault") == "true"]
+    for it in entries[:MAX_LOCATIONS]:
+        http, bound = (
+            it.at("http"),
+            binding_of(it.value("address").removesuffix("/tcp"), is_tls=False),
+        )
+        yield (
+            it,
+            EntryPoint(
+                bound.port if bound else 0,
+                is_default=it.name in defaults if defaults else it.name != "traefik",
+                has_tls=bool(http.blocks("tls")) and http.value("tls") != "false",
+                redirects=bool(http.blocks("redirections")),
+            ),
+        )
 
 
 def _static(source: ConfigSource) -> Directive:
@@ -95,10 +162,6 @@ def _dynamic_files(source: ConfigSource, provider: Directive) -> list[str]:
     return [posixpath.join(source.directory, it) for it in provider.words("filename")]
 
 
-def _listed(block: Directive, name: str) -> list[str]:
-    return " ".join(block.words(name)).lower().replace(",", " ").split()
-
-
 def _merged(blocks: Iterator[Directive]) -> Directive:
     return Directive("", [], [it for each in blocks for it in each.children])
 
@@ -108,7 +171,7 @@ def _rewritten(path: str, middlewares: Directive) -> str:
     found = path = path.removeprefix("= ")
     for it in middlewares.children:
         if it.name == "stripprefix":
-            prefixes = (each for each in _listed(it, "prefixes") if found.lower().startswith(each))
+            prefixes = (each for each in listed(it, "prefixes") if found.lower().startswith(each))
             found = "/" + found[len(next(prefixes, "")) :].lstrip("/")
         elif it.name == "addprefix":
             found = it.value("prefix") + found
@@ -130,7 +193,15 @@ class _Routing:
             for kind in ("routers", "services", "middlewares")
         }
 
-    def add(self, provider: str, root: Directive) -> None:
+    def names(self, kind: str) -> list[str]:
+        return list(self._parts["http", kind])
+
+    def add_router(self, name: str, router: Directive) -> tuple[Address, ...]:
+        """Add an HTTP router, and return its servers."""
+        self._parts["http", "routers"][name] = router
+        return self._servers("http", name, router)
+
+    def add(self, provider: str, root: Directive, *, has_routers: bool = True) -> None:
         files = (it.value("certfile") for it in root.at("tls").descendants())
         self.certificates += (it for it in files if it and "\n" not in it)
         self.verifying.update(
@@ -139,7 +210,7 @@ class _Routing:
             if it.at("clientauth").value("clientauthtype").startswith("Require")
         )
         for key, table in self._parts.items():
-            for it in root.at(*key).children:
+            for it in root.at(*key).children if has_routers or key != ("http", "routers") else ():
                 # The replicas of a container each add a server to the same service.
                 table.setdefault(f"{it.name}@{provider}", Directive("", [], [])).children.extend(
                     it.children
@@ -148,10 +219,10 @@ class _Routing:
     def routers(self, entry: Directive) -> Iterator[tuple[Directive, Location, Directive]]:
         """Yield each HTTP router, what serves it, and its middlewares on the entry point."""
         for name, router in self._parts["http", "routers"].items():
-            names = _listed(entry, "middlewares") + _listed(router, "middlewares")
+            names = listed(entry, "middlewares") + listed(router, "middlewares")
             used = _merged(self._reached(("http", "middlewares"), name, names))
             balancer = _merged(
-                self._reached(("http", "services"), name, _listed(router, "service"))
+                self._reached(("http", "services"), name, listed(router, "service"))
             ).at("loadbalancer")
             check = balancer.at("healthcheck")
             is_plain = not check.value("port") and check.value("method") in ("", "GET", "HEAD")
@@ -163,10 +234,10 @@ class _Routing:
                 RouteKind.RESPONSE if is_internal else RouteKind.UPSTREAM,
                 self._servers("http", name, router),
                 is_restricted=any(
-                    {*_listed(it, "sourcerange")}.isdisjoint(ALL_CLIENTS) for it in lists
+                    {*listed(it, "sourcerange")}.isdisjoint(ALL_CLIENTS) for it in lists
                 ),
                 audience=max(
-                    (audience_of(_listed(it, "sourcerange")) for it in lists),
+                    (audience_of(listed(it, "sourcerange")) for it in lists),
                     default=Audience.LISTED,
                 ),
                 needs_login=any(map(used.blocks, ("basicauth", "digestauth", "forwardauth"))),
@@ -185,7 +256,7 @@ class _Routing:
             yield from self._servers("tcp", name, router)
 
     def _servers(self, protocol: str, name: str, router: Directive) -> tuple[Address, ...]:
-        services = self._reached((protocol, "services"), name, _listed(router, "service"))
+        services = self._reached((protocol, "services"), name, listed(router, "service"))
         servers = (it.at("loadbalancer", "servers") for it in services)
         return addresses_of(
             it for each in servers for it in each.words("url") + each.words("address")
@@ -198,27 +269,23 @@ class _Routing:
             full = name if "@" in name else f"{name}@{owner.rpartition('@')[2]}"
             if part := self._parts[key].get(full):
                 yield part
-                inner = _listed(part.at("weighted", "services"), "name")
+                inner = listed(part.at("weighted", "services"), "name")
                 inner += (
                     it
                     for each in part.children
                     for field in ("service", "fallback", "middlewares")
-                    for it in _listed(each, field)
+                    for it in listed(each, field)
                 )
                 pending += [(full, it) for it in inner][: max(0, MAX_LOCATIONS - len(pending))]
 
 
 def _hosts(static: Directive, routing: _Routing, directory: str) -> Iterator[VirtualHost]:
-    entries = (static.at("entrypoints").children or parse_keys([("http.address", ":80")]).children)[
-        :MAX_LOCATIONS
-    ]
-    defaults = [it.name for it in entries if it.value("asdefault") == "true"]
-    defaults = defaults or [it.name for it in entries if it.name != "traefik"]
-    for entry in entries:
+    defaults = [it.name for it, entry in _entry_points(static) if entry.is_default]
+    for entry, _ in _entry_points(static):
         http, rules = entry.at("http"), dict[bool, list[HostRule]]()
         guards, verified = list[HostGuard](), set[str]()
         for router, served, used in routing.routers(http):
-            if entry.name not in (_listed(router, "entrypoints") or defaults):
+            if entry.name not in (listed(router, "entrypoints") or defaults):
                 continue
             is_tls = any(it.blocks("tls") and it.value("tls") != "false" for it in (router, http))
             redirects = not is_tls and (

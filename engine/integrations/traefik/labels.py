@@ -1,7 +1,8 @@
 """Converts the labels of containers to Traefik's dynamic configuration. No I/O."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from engine.topology.proxy.directives import Container, Directive
 from engine.topology.proxy.documents import parse_keys
@@ -10,8 +11,46 @@ _LABEL_CONSTRAINT = re.compile(r"Label\(`([^`]*)`, *`([^`]*)`\)")
 _NAME_TEMPLATE = re.compile(r'\{\{ *(?:(?:normalize )?\.Name|index \.Labels "([^"]*)") *\}\}')
 
 
+class LabelledContainer(NamedTuple):
+    """A container that asks for routes."""
+
+    container: Container
+    labels: Mapping[str, str]
+    """Its labels for Traefik, in lower case and without their prefix."""
+    config: Directive
+    is_enabled: bool
+
+    @property
+    def is_active(self) -> bool:
+        return self.is_enabled and bool(self.container.addresses)
+
+    @property
+    def routers(self) -> list[Directive]:
+        return self.config.at("http", "routers").children
+
+
+def listed(block: Directive, name: str) -> list[str]:
+    """Return the items of a setting that is a list, in lower case."""
+    return " ".join(block.words(name)).lower().replace(",", " ").split()
+
+
+def proxies_among(containers: Sequence[Container]) -> list[Container]:
+    """Return the running containers of Traefik itself."""
+    return [
+        it for it in containers if it.addresses and re.search(r"(?:^|/)traefik(?:[:@]|$)", it.image)
+    ]
+
+
 def label_config(containers: Sequence[Container], provider: Directive) -> Iterator[Directive]:
     """Yield the configuration of each exposed container, as a file would state it."""
+    return (it.config for it in labelled_containers(containers, provider) if it.is_enabled)
+
+
+def labelled_containers(
+    containers: Sequence[Container], provider: Directive
+) -> Iterator[LabelledContainer]:
+    """Yield each exposed container, and each running one that has a rule and only lacks ``enable``."""
+    reached = {name for it in proxies_among(containers) for name in it.addresses}
     running = {_service_name(it) for it in containers if it.addresses}
     constraint = _LABEL_CONSTRAINT.fullmatch(provider.value("constraints"))
     for it in containers:
@@ -23,8 +62,17 @@ def label_config(containers: Sequence[Container], provider: Directive) -> Iterat
         is_exposed = labels.get("enable", provider.value("exposedbydefault")).lower() != "false"
         is_chosen = not constraint or it.labels.get(constraint[1]) == constraint[2]
         is_leftover = not it.addresses and (not labels or _service_name(it) in running)
-        if is_exposed and is_chosen and not is_leftover:
-            yield parse_keys((*_implied(it, parse_keys(labels.items()), provider), *labels.items()))
+        rules = {
+            key: rule for key, rule in labels.items() if key.startswith("http.") and "Host(" in rule
+        }
+        is_forgotten = rules and it.addresses and "enable" not in labels
+        if (is_exposed or is_forgotten) and is_chosen and not is_leftover:
+            # The site of a misspelt key stays on the map.
+            meant = {
+                f"http.routers.{key.split('.')[-2]}.rule": rule for key, rule in rules.items()
+            } | labels
+            implied = _implied(it, parse_keys(meant.items()), provider, reached)
+            yield LabelledContainer(it, labels, parse_keys((*implied, *meant.items())), is_exposed)
 
 
 def _service_name(container: Container) -> str:
@@ -33,12 +81,14 @@ def _service_name(container: Container) -> str:
 
 
 def _implied(
-    container: Container, labels: Directive, provider: Directive
+    container: Container, labels: Directive, provider: Directive, reached: Collection[str]
 ) -> Iterator[tuple[str, str]]:
     """Yield the servers, and the router and the service that Traefik adds by default."""
     name, addresses = _service_name(container), container.addresses
     network = labels.at("docker").value("network") or provider.value("network")
-    host = addresses.get(network) or next(iter(addresses.values()), container.name)
+    # Without a valid setting, Traefik takes any network. The walk finds out if it is a wrong one.
+    likely = min(addresses, key=lambda it: (it != network, it not in reached), default="")
+    host = addresses.get(likely, container.name)
     rule = _NAME_TEMPLATE.sub(
         lambda it: container.labels.get(it[1], "") if it[1] else name, provider.value("defaultrule")
     )

@@ -167,6 +167,7 @@ def service_targets(
                 health_url=settings.health.get(spec.name, ""),
                 calls=tuple(calls.get(spec.name, ())),
                 is_job=spec.job,
+                container_key=getattr(settings.resources.get(spec.name), "container_key", ""),
                 is_monitored_only=getattr(
                     settings.resources.get(spec.name), "is_monitored_only", False
                 ),

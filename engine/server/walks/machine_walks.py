@@ -233,7 +233,8 @@ def _select(
     if sites:
         return sites[:1], []
     for name in services:
-        if target == name or ("://" not in target and internal_name(name) == target):
+        own = (it.name for it in services[name].records)
+        if target in (name, *own) or ("://" not in target and internal_name(name) == target):
             sites = [it for it in system_map.sites if name in (it.proxy, *it.callees)]
             return sites, [] if sites else [name]
     # The sites of a proxy that does not run are not on the map.

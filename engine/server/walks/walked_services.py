@@ -17,9 +17,12 @@ from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.lifecycle import ON_DEMAND, ProcessLifecycleState
 from engine.core.types import ServiceName
+from engine.host import clock
 from engine.topology.builder import MapMemory
 from engine.topology.model import Route, Site
+from engine.topology.proxy.containers import read_containers
 from engine.walk.addresses import is_local, is_same
+from engine.walk.container_services import with_container_calls, with_records
 from engine.walk.model import Cause, WalkedService
 from engine.walk.read.platforms import WALK_PLATFORMS
 
@@ -37,6 +40,7 @@ def described(
         is_store=target.kind != "http",
         user=table.get("owner", ""),
         containers=target.containers,
+        container_key=target.container_key,
         log_files=files,
         log_command=shlex.join(("tail", "-n", "50", files[0])) if files else "",
     )
@@ -65,7 +69,7 @@ def monitored_services(
             found.append(
                 replace(service, pids=(), is_running=False, exit=state.exit, was_stopped=is_stop)
             )
-        elif target.pids or service.is_remote:
+        elif target.pids or service.is_remote or service.container_key:
             found.append(service)
     return found
 
@@ -85,7 +89,16 @@ def walk_inputs(
             memory = collector.memory or memory
         elif isinstance(collector, TrafficCollector):
             requests = collector.requests("", 0, report.at_ms + 60_000)[0]
-    found = [_with_findings(it if it.is_remote else _on_map(it, memory), report) for it in services]
+    found = list(services)
+    if any(it.container_key for it in found):
+        records, now_s = read_containers(is_fresh=True), clock.time_s()
+        found = [with_records(it, records, now_s) for it in found]
+        # A container on another machine has no process here.
+        found = [it for it in found if it.pids or not (it.is_running and it.container_key)]
+    found = [
+        _with_findings(it if it.is_remote else with_container_calls(_on_map(it, memory)), report)
+        for it in found
+    ]
     called = {at for it in found for at in it.calls}
     for index, service in enumerate(found):
         # A script's connection to a data store is too short to be seen.

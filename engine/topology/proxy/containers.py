@@ -1,49 +1,56 @@
 """What the map and the proxies' configurations need to know about containers."""
 
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
 from engine.core.integrations import ExtensionPoint
+from engine.topology.containers import HOST_NETWORK, ContainerRecord
 from engine.topology.proxy.directives import Container
 from engine.topology.proxy.files import ConfigFiles
-from engine.topology.proxy.model import Address
 
 TIMEOUT_S = 3.0
-"""The limit for all requests of one listing."""
-Listing = Callable[[str, float], list[Container] | str]
-"""Returns the containers at an endpoint before a deadline, or why they cannot be listed."""
-
-
-class ContainerAddresses(NamedTuple):
-    """How others reach the containers of one service."""
-
-    host_names: frozenset[str]
-    networks: frozenset[str]
-    published: frozenset[Address]
+"""The limit for each request to a platform."""
 
 
 class ContainerReader(NamedTuple):
-    """The questions that a container platform answers. Deadlines are from ``time.monotonic``."""
+    """The questions that a container platform answers, with the records or why it has none."""
 
-    listing: Callable[[Callable[[str], Path], str], Listing]
-    """Takes the resolver of a proxy's paths, and the start of the labels that configure the proxy."""
-    addresses: Callable[[str, float], ContainerAddresses]
-    """Describes one container before a deadline, or raises ``OSError``, ``Malformed`` or ``ValueError``."""
+    at_endpoint: Callable[[str, Callable[[str], Path]], list[ContainerRecord] | str]
+    """Takes the endpoint in a proxy's settings, and the resolver of that proxy's paths."""
+    local: Callable[[bool], list[ContainerRecord] | str]
+    """Takes whether the processes and the health of unchanged containers must be current too."""
 
 
 CONTAINER_READERS = ExtensionPoint[ContainerReader]("container_reader")
 
 
+def read_containers(*, is_fresh: bool = False) -> tuple[ContainerRecord, ...]:
+    """Return the containers of this machine, or none if their platform does not respond."""
+    answers = (it.local(is_fresh) for it in CONTAINER_READERS.all.values())
+    return tuple(record for it in answers if not isinstance(it, str) for record in it)
+
+
+def _labelled(record: ContainerRecord, records: list[ContainerRecord]) -> Container:
+    """Return the part of a record on which a proxy's configuration depends."""
+    owners = (
+        it for it in records if record.network_owner and record.network_owner in (it.id, it.name)
+    )
+    addresses = {
+        name: it.address or "127.0.0.1"
+        for name, it in next(owners, record).networks.items()
+        if record.is_running and (it.address or name == HOST_NETWORK)
+    }
+    return Container(record.name, record.labels, addresses, record.ports, record.image)
+
+
 class ContainerList:
     """The containers that one configuration refers to."""
 
-    def __init__(self, files: ConfigFiles, label_prefix: str = "") -> None:
-        """Report problems to ``files``. The labels that configure the proxy start with ``label_prefix``."""
-        self._files, self._label_prefix = files, label_prefix
+    def __init__(self, files: ConfigFiles) -> None:
+        """Report problems to ``files``."""
+        self._files = files
         self._seen: dict[str, list[Container] | str] = {}
-        self._listings: list[Listing] = []
 
     def read(self, endpoint: str) -> list[Container]:
         """Return all containers at a proxy's ``endpoint``, or record why that failed."""
@@ -58,13 +65,9 @@ class ContainerList:
         return all(self._list(endpoint) == it for endpoint, it in self._seen.items())
 
     def _list(self, endpoint: str) -> list[Container] | str:
-        self._listings = self._listings or [
-            it.listing(self._files.resolve, self._label_prefix)
-            for it in CONTAINER_READERS.all.values()
-        ]
-        deadline, reason = time.monotonic() + TIMEOUT_S, ""
-        for listing in self._listings:
-            if not isinstance(found := listing(endpoint, deadline), str):
-                return found
+        reason = ""
+        for reader in CONTAINER_READERS.all.values():
+            if not isinstance(found := reader.at_endpoint(endpoint, self._files.resolve), str):
+                return [_labelled(it, found) for it in found]
             reason = reason or found
         return reason

@@ -22,6 +22,7 @@ class Container(NamedTuple):
     addresses: Mapping[str, str]
     """Its IP address in each network. Empty while it is stopped."""
     ports: frozenset[int]
+    image: str = ""
 
 
 class FileQuery(NamedTuple):

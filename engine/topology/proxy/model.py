@@ -122,6 +122,31 @@ class VirtualHost(msgspec.Struct, frozen=True, kw_only=True):
     """The IP addresses that it has as names."""
 
 
+class LabelProblem(msgspec.Struct, frozen=True):
+    """Why a proxy rejects a container's label."""
+
+    label: str
+    text: str
+    """The rest of a sentence that starts with the label, and ends with ``other_container``."""
+    other_container: str = ""
+    other_label: str = ""
+
+
+class LabelledRoute(msgspec.Struct, frozen=True, kw_only=True):
+    """A route that a container's labels ask for. The proxy has it only while that container is healthy."""
+
+    hosts: tuple[str, ...]
+    path: str
+    ports: frozenset[int]
+    container: str
+    upstreams: tuple[Address, ...] = ()
+    problem: LabelProblem | None = None
+    port_label: str = ""
+    network_label: str = ""
+    tls_label: str = ""
+    """The label that makes the proxy speak TLS to the container, if it has one."""
+
+
 class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """What the files of one proxy state. The proxy may not have loaded their latest edits."""
 
@@ -142,6 +167,8 @@ class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The path of HAProxy's runtime socket with the level admin."""
     unsupported_program: str = ""
     """The name of a web server for whose configuration there is no parser."""
+    program: str = ""
+    labelled_routes: tuple[LabelledRoute, ...] = ()
 
 
 def tls_paths(base: str, words: Iterable[str], certificates: Iterable[str] = ()) -> tuple[str, ...]:

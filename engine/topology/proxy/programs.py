@@ -27,8 +27,6 @@ class ProxyProgram(NamedTuple):
     """The start of its processes' title, into which it joins its arguments."""
     helper_titles: tuple[str, ...] = ()
     """The starts of the titles of those processes that lack the arguments."""
-    label_prefix: str = ""
-    """The start of the labels with which containers configure it."""
     stored_certificates: Callable[[Mapping[str, str]], str] | None = None
     """Returns, for its environment, the pattern of the certificates that it has obtained itself."""
 

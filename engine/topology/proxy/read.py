@@ -71,13 +71,13 @@ def read_config(
     with _cache_lock:
         entry = _cache.get(key)
     if entry is None or not all(it.is_current() for it in entry[:3]):
-        containers = ContainerList(files := ConfigFiles(root), proxy.label_prefix)
+        containers = ContainerList(files := ConfigFiles(root))
         source = ConfigSource(
             (), files.include, words, environment, directory, files.find, containers.read
         )
         contents = ServedContents(root)
         config = _parse(proxy, source._replace(holds=contents.holds), files)
-        entry = files, containers, contents, config
+        entry = files, containers, contents, replace(config, program=program)
     with _cache_lock:
         _cache.pop(key, None)
         _cache[key] = entry

@@ -11,6 +11,7 @@ from engine.host.files import status_or_none
 from engine.host.processes import all_pids, open_files, proc_path, socket_inodes
 from engine.host.procfs import read_process_stat, read_tcp_sockets
 from engine.telemetry.log_redaction import redact_example
+from engine.topology.proxy.model import Address
 from engine.walk.model import Process
 
 _LOCK = re.compile(r"(?m)^(\d+): +(-> )?\w+ +\w+ +\w+ +(\d+) \w+:\w+:(\d+) ")
@@ -35,6 +36,17 @@ def open_ports(network_pid: int) -> list[int]:
     """Return the ports that listen beyond loopback in the network of process ``network_pid``."""
     rows = read_tcp_sockets(network_pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS)
     return sorted({it.local_port for it in rows if not ip_address(it.local.host).is_loopback})
+
+
+def listeners_in(network_pid: int) -> list[Address] | None:
+    """Return the TCP listeners in the network of a process, or None if they cannot be read."""
+    try:
+        rows = read_tcp_sockets(
+            network_pid, states={TcpState.LISTEN}, max_rows=MAX_TCP_ROWS, strict=True
+        )
+        return sorted({Address(*it.local) for it in rows})
+    except OSError:
+        return None
 
 
 def connections_to(network_pid: int, ports: Collection[int]) -> set[tuple[int, int]]:

@@ -12,19 +12,24 @@ from engine.host import clock, files, identity
 from engine.host.access import has_access
 from engine.host.processes import path_in_root, root_of
 from engine.host.users import User
+from engine.topology.containers import ContainerMount
 from engine.walk.model import PathProblem, PathTest
 
 MAX_DEPTH, MIN_FREE_BYTES = 24, 64 << 10
 
 
-def examine_path(pid: int, users: Sequence[User], path: str, *, writes: bool) -> PathTest | None:
+def examine_path(
+    pid: int, users: Sequence[User], path: str, *, writes: bool, is_container: bool = False
+) -> PathTest | None:
     """Return the first problem that ``users`` meet on the way to a path of process ``pid``."""
     root = Path(root_of(pid))
     try:
         parts = Path(path_in_root(pid, path)).relative_to(root).parts
         if len(parts) > MAX_DEPTH or parts[:1] in (("proc",), ("sys",), ("dev",)):
             return None
-        tests = [_examine(root, it, parts, writes=writes) for it in users]
+        tests = [
+            _examine(root, it, parts, writes=writes, is_container=is_container) for it in users
+        ]
     except (OSError, ValueError):
         return None
     failed = [it for it in tests if it.problem is not None]
@@ -33,13 +38,39 @@ def examine_path(pid: int, users: Sequence[User], path: str, *, writes: bool) ->
     return failed[0]._replace(is_certain=len(failed) == len(tests))
 
 
-def _examine(root: Path, user: User, parts: Sequence[str], *, writes: bool) -> PathTest:
+def examine_mount(mount: ContainerMount, user: User, path: str, *, writes: bool) -> PathTest | None:
+    """Test a path of a container that does not run, in the directory of the machine that it mounts."""
+    root = Path(mount.source)
+    try:
+        parts = Path(path).relative_to(mount.target).parts
+        # A link may lead out of the mount, into the image.
+        if len(parts) > MAX_DEPTH or ".." in parts or not files.is_directory(root):
+            return None
+        if any(files.is_link(root.joinpath(*parts[: it + 1])) for it in range(len(parts))):
+            return None
+        test = _examine(root, user, parts, writes=writes, is_container=True)
+    except (OSError, ValueError):
+        return None
+    return test._replace(path=str(Path(mount.target, test.path.lstrip("/"))))
+
+
+def _examine(
+    root: Path, user: User, parts: Sequence[str], *, writes: bool, is_container: bool
+) -> PathTest:
     problem, path = _first_problem(root, user, parts, writes=writes)
     is_missing = problem is PathProblem.MISSING
     status = files.status(root / (path.parent if is_missing else path))
+    # The machine's accounts have other names for a container's ids.
+    names = (
+        (f"user {user.uid}", str(user.gid))
+        if is_container
+        else (user_name(user.uid), group_name(user.gid))
+    )
     return PathTest(
-        *(problem, str("/" / path), user_name(user.uid), group_name(user.gid)),
-        attributes="" if is_missing else attributes_of(status),
+        problem,
+        str("/" / path),
+        *names,
+        attributes="" if is_missing else attributes_of(status, is_numeric=is_container),
         age_s=clock.time_s() - status.st_ctime,
         was_restricted=status.st_ctime > status.st_mtime + 2,
     )
@@ -109,9 +140,13 @@ def time_ago(age_s: float) -> str:
     return next(ages, "just now")
 
 
-def attributes_of(status: os.stat_result) -> str:
+def attributes_of(status: os.stat_result, *, is_numeric: bool = False) -> str:
     """Return a file's owner, mode and time of the last change."""
-    owner = f"{user_name(status.st_uid)}:{group_name(status.st_gid)}"
+    owner = (
+        f"owner {status.st_uid}:{status.st_gid}"
+        if is_numeric
+        else f"{user_name(status.st_uid)}:{group_name(status.st_gid)}"
+    )
     age = time_ago(clock.time_s() - status.st_ctime)
     mode = "a link" if stat.S_ISLNK(status.st_mode) else f"{stat.S_IMODE(status.st_mode):04o}"
     return f"{owner}, {mode}, changed {age}"

@@ -142,7 +142,7 @@ class WalkPlatform:
         return None
 
     def test_path(self, service: WalkedService, path: str, *, writes: bool) -> PathTest | None:
-        """Test a path as a remote service, or return None if that is not possible."""
+        """Test a path as a remote service or a dead container. Return None if that is not possible."""
         return None
 
     def firewall(self, service: WalkedService, address: Address) -> Cause | None:

@@ -9,13 +9,14 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import cached_property
 from itertools import islice
+from pathlib import Path
 
 from engine.changes.host.servers import server_of
 from engine.checks.collector import ServiceTarget
 from engine.checks.evidence.model import ProcessState
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.host.read import proc
-from engine.checks.mapping.read.services import SocketSample
+from engine.checks.mapping.read.services import MAX_PROXY_PROCESSES, SocketSample
 from engine.checks.mapping.read.settings import read_hosts_file
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import BLOCKED_CONNECTION
@@ -34,14 +35,18 @@ from engine.host.processes import (
     network_of,
     proc_link,
     process_tree,
+    root_of,
 )
 from engine.host.procfs import read_process_stat, ticks_per_second
 from engine.host.readings import as_strand, reading
 from engine.host.users import User, process_user
 from engine.telemetry.log_redaction import redact_example
+from engine.topology.containers import ContainerRecord
 from engine.topology.model import Site
-from engine.topology.proxy.model import Address
-from engine.walk.addresses import is_local, is_same
+from engine.topology.proxy.files import ConfigFiles
+from engine.topology.proxy.model import Address, ProxyConfig
+from engine.topology.proxy.read import config_of_processes
+from engine.walk.addresses import WEB_PORTS, is_local, is_same
 from engine.walk.firewall import BlockingRule
 from engine.walk.model import (
     Cause,
@@ -90,6 +95,7 @@ class LocalSystem:
         self._last_lines: dict[str, list[str]] = {}
         self._paths: dict[tuple[str, str, bool], PathTest | None] = {}
         self._tables: TableCache = {}
+        self._configs: dict[str, ProxyConfig] = {}
         self._logs = logs.ServiceLogs(services)
 
     def request(self, page: PageTarget) -> Response:
@@ -110,8 +116,13 @@ class LocalSystem:
         new = {port for port, _ in holders.connections_to(self._pid(proxy), ports) - before}
         clock.sleep(LOG_DELAY_S)
         own = {"127.0.0.1", "::1", page.site.address.host if page.site.address else ""}
-        near = (proxy, *page.site.callees)
-        # Each container's output takes a process to read.
+        backends = [self._services[it] for it in page.site.callees if it in self._services]
+        hosts = {at.host for it in backends for at in it.calls}
+        called = (
+            it.name for it in self._services.values() if it.record and it.record.names & hosts
+        )
+        near = (proxy, *page.site.callees, *called)
+        # Each container's output takes a request to read.
         names = [name for name, it in self._services.items() if name in near or not it.containers]
         # A visitor's request may have failed at the same time for another reason.
         lines = {
@@ -140,6 +151,8 @@ class LocalSystem:
 
     def obstacle(self, service: str, target: Address) -> str:
         """Return why an address or a path could not be tested as ``service``."""
+        if (known := self._services.get(service)) and known.records and not known.pids:
+            return f"{service} is not running"
         if not self._users(service):
             return (
                 f"only root can act as {service}"
@@ -173,10 +186,13 @@ class LocalSystem:
             return ("127.0.0.1", "::1") if host in ("localhost", "::") else ("127.0.0.1",)
         if ":" in host or is_address(host):
             return (host,)
+        known = self._services.get(caller)
+        if known and known.is_container and not self._users(caller):
+            return None
         resolver = self._resolver(caller)
         if resolver.reads_hosts_file and (found := read_hosts_file(self._pid(caller)).get(host)):
             return found[:MAX_HOSTS]
-        if caller in self._services and self._services[caller].is_container:
+        if known and known.is_container and not known.records:
             return None  # The address of another container would be taken for another machine's.
         if not resolver.is_shared:
             own = self._resolution(caller, host)
@@ -199,8 +215,12 @@ class LocalSystem:
             return NameTest(StepResult.UNKNOWN, f"the lookup took more than {LOOKUP_S:g} s")
         if not (own := self._resolution(service, host)).error:
             return NameTest(StepResult.PASSED)
-        if is_container and any(
-            it.is_container and not (it.pids or it.is_job) for it in self._services.values()
+        if (
+            is_container
+            and not self._services[service].records
+            and any(
+                it.is_container and not (it.pids or it.is_job) for it in self._services.values()
+            )
         ):
             return NameTest(StepResult.UNKNOWN, "the name may be that of a stopped container")
         return NameTest(StepResult.FAILED if own.is_certain else StepResult.UNKNOWN, own.error)
@@ -225,11 +245,18 @@ class LocalSystem:
         """Test a path as ``service``. Only a missing one is tested again, because a start may create it."""
         test = self._paths.get(key := (service, path, writes))
         if test is None or test.problem is PathProblem.MISSING:
-            users = self._users(service)
-            test = self._paths[key] = paths.examine_path(
-                self._pid(service), users, path, writes=writes
-            )
+            test = self._paths[key] = self._examine(service, path, writes=writes)
         return test
+
+    def _examine(self, service: str, path: str, *, writes: bool) -> PathTest | None:
+        known = self._services.get(service, WalkedService(name=service))
+        record, users = known.record, self._users(service)
+        if record and not users:
+            return self._platform(service).test_path(known, path, writes=writes)
+        test = paths.examine_path(
+            self._pid(service), users, path, writes=writes, is_container=bool(record)
+        )
+        return test._replace(age_s=math.inf) if test and _is_of_image(record, test) else test
 
     def changed_files(self, service: str, directories: Sequence[str] = ()) -> Sequence[ChangedFile]:
         """Return the recent changes in ``directories``, and among the service's settings and code."""
@@ -246,7 +273,8 @@ class LocalSystem:
         found += (f"/var/log/{it}" for it in changes.name_stems(names))
         found += (it.partition("/bin/")[0] for it in words[:2] if "/bin/" in it)
         found += (posixpath.dirname(it.rpartition("=")[2]) for it in words[1:] if "." in it)
-        return changes.changed_files(self._pid(service), found, self._last_run(service))
+        changed = changes.changed_files(self._pid(service), found, self._last_run(service))
+        return [it for it in changed if not _is_of_image(known.record, it)]
 
     def _last_run(self, service: str) -> changes.ServiceRun:
         users, now_s = self._users(service), clock.time_s()
@@ -406,6 +434,35 @@ class LocalSystem:
         hosts = [it for it in local_addresses(pid) if ":" not in it][:MAX_HOSTS]
         return [Address(host, port) for port in holders.open_ports(pid) for host in hosts]
 
+    def listeners_in(self, pid: int) -> Sequence[Address] | None:
+        """Return the TCP listeners in the network of a container's process, or None if it has ended."""
+        return holders.listeners_in(pid) if pid else None
+
+    def proxy_config(self, service: str) -> ProxyConfig:
+        """Return the present configuration of a proxy, or an empty one."""
+        if service in self._services and service not in self._configs:
+            pids = (it for pid in self._services[service].pids[:1] for it in process_tree(pid))
+            self._configs[service] = config_of_processes(islice(pids, MAX_PROXY_PROCESSES))
+        return self._configs.get(service, ProxyConfig())
+
+    def upstream_position(self, service: str, address: Address) -> str:
+        """Return the line in which a proxy names an upstream. A mounted file has the machine's path."""
+        port = rf"(?::{address.port}){'?' * (address.port in WEB_PORTS)}"
+        pattern = re.compile(rf"[^#]*?\S(?:\s+\"?|//){re.escape(address.host)}{port}(?![\w.:-])")
+        record = self._services[service].record
+        for path in self.proxy_config(service).files:
+            lines = "".join(
+                ConfigFiles(Path(root_of(self._pid(service)))).include(path)
+            ).splitlines()
+            if number := next(
+                (at for at, it in enumerate(lines, 1) if pattern.match(it[:1_000])), 0
+            ):
+                mount = record.mount_of(path) if record else None
+                return (
+                    f"{mount.source + path.removeprefix(mount.target) if mount else path}:{number}"
+                )
+        return ""
+
     def inbound_firewall(self, site: Site) -> Cause | None:
         """Return the rule that blocks visitors. It is confirmed if DNS sends them to this machine."""
         return self.visitor_firewall(site).cause
@@ -457,6 +514,13 @@ class LocalSystem:
         users = list(dict.fromkeys(filter(None, found)))
         users = ([it for it in users if it.uid] or users)[:MAX_USERS]
         return [it for it in users if own_uid() in (0, it.uid)]
+
+
+def _is_of_image(record: ContainerRecord | None, file: PathTest | ChangedFile) -> bool:
+    """Check whether a file only looks new because its image was unpacked or its container was started."""
+    if record is None or record.mount_of(file.path):
+        return False
+    return clock.time_s() - file.age_s < record.started_s + 2
 
 
 def _rule_cause(rule: BlockingRule, summary: str, service: str, *, is_confirmed: bool) -> Cause:

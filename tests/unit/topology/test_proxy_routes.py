@@ -139,17 +139,26 @@ def test_a_labelled_container_is_an_upstream_also_while_it_is_stopped(tmp_path, 
         "Labels": {"traefik.enable": "true", rule: "Host(`a.test`) || Host(`www.a.test`)"},
         "NetworkSettings": {"Networks": {"db": {"IPAddress": "10.0.0.2"}, "web": {"IPAddress": "10.1.0.2"}}},
     }  # fmt: skip
-    responses = {
-        "/containers/json?all=1": [
-            shop,
-            shop | {"Id": "2", "Names": ["/b"], "Labels": {rule: "Host(`b.test`)"}},
-        ],
-        "/containers/1/json": {"Config": {"ExposedPorts": {"81/tcp": {}}}},
-    }
+    listed = [
+        shop,
+        shop
+        | {
+            "Id": "2",
+            "Names": ["/b"],
+            "Labels": {rule: "Host(`b.test`)", "traefik.enable": "false"},
+        },
+    ]
+
+    def response(path):
+        for it in (it for it in listed if path == f"/containers/{it['Id']}/json"):
+            state = {"Status": it["State"], "Running": it["State"] == "running"}
+            config = {"ExposedPorts": {"81/tcp": {}}, "Labels": it["Labels"]}
+            return it | {"Name": it["Names"][0], "Image": "", "State": state, "Config": config}
+        return listed if path == "/containers/json?all=1" else {}
 
     class Docker(BaseHTTPRequestHandler):
         def do_GET(self):
-            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + json.dumps(responses[self.path]).encode())
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + json.dumps(response(self.path)).encode())
 
     text = "providers: {docker: {endpoint: 'unix:///docker.sock', network: web, exposedByDefault: false}}"
     monkeypatch.chdir(tmp_path)

@@ -6,7 +6,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.mapping.read.containers import read_container_addresses
 from engine.checks.mapping.read.settings import (
     NameCache,
     read_hosts_file,
@@ -17,8 +16,9 @@ from engine.checks.mapping.read.sockets import ProcessSockets, SocketTable, sock
 from engine.host.identity import own_pid
 from engine.host.processes import network_of, process_tree
 from engine.host.visibility import is_hidden
+from engine.topology.containers import ContainerRecord
 from engine.topology.model import Instance, Service
-from engine.topology.proxy.containers import ContainerAddresses
+from engine.topology.proxy.containers import read_containers
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.read import config_of_processes
 from engine.topology.readings import Network, ServiceReading
@@ -35,7 +35,6 @@ class _Settings(NamedTuple):
     mentions: frozenset[Address]
     own_sockets: frozenset[Address]
     hosts_file: dict[str, tuple[str, ...]]
-    container: ContainerAddresses
 
 
 class SocketSample:
@@ -69,6 +68,7 @@ class ServiceReader:
     def __init__(self) -> None:
         self._settings: dict[ServiceTarget, _Settings] = {}
         self._names = NameCache()
+        self._records = tuple[ContainerRecord, ...]()
         self._has_peers = False
 
     def read(
@@ -85,6 +85,8 @@ class ServiceReader:
         If the fleet ``has_peers``, every host name is looked up, because it may be one of them.
         """
         self._has_peers = has_peers
+        if any(it.container_key or it.containers for it in services):
+            self._records = read_containers() or self._records
         self._settings = {
             key: it
             for key, it in self._settings.items()
@@ -109,27 +111,35 @@ class ServiceReader:
             tuple(listeners),
             is_monitored_only=target.is_monitored_only,
         )
+        own = [
+            it
+            for it in self._records
+            if target.container_key in (it.key, it.name) or it.id in target.containers
+        ]
+        reading = ServiceReading(
+            service=service,
+            host_names=frozenset(name for it in own for name in it.names),
+            container_networks=frozenset(name for it in own for name in it.networks),
+            container_hosts=frozenset(at for it in own for at in (it.name.lower(), *it.addresses)),
+            published=frozenset(at for it in own if it.is_running for at in it.published),
+        )
         if not running:
-            return ServiceReading(service=service)
+            return reading
         pid = running[0]
         settings = self._settings[target] = self._settings.get(target) or _Settings(
             now_ms,
             read_mentions(pid),
             read_own_sockets(pid, target.name),
             read_hosts_file(pid),
-            read_container_addresses(target.containers),
         )
         seen = [it[target.name] for it in (*earlier, current.sockets) if target.name in it]
         peers = sorted({to for it in seen for to in (*it.connected, *it.connecting)})[:MAX_PEERS]
         proxy = config_of_processes(current.pids[target.name][:MAX_PROXY_PROCESSES])
         # A data store often shares the settings of its clients. A proxy's files are parsed.
         is_client = target.kind == "http" and not proxy.files
-        reading = ServiceReading(
-            service=service,
+        reading = replace(
+            reading,
             networks=tuple(current.table(it).network for it in running),
-            host_names=settings.container.host_names,
-            container_networks=settings.container.networks,
-            published=settings.container.published,
             accepted=frozenset(at for it in seen for at in it.accepted),
             peers=frozenset(peers),
             mentions=settings.mentions if is_client else frozenset(),

@@ -25,7 +25,7 @@ from engine.topology.proxy.model import Address
 TIMEOUT_S = 10.0
 FIRST_GREETING_S = 1.0
 """How long a server on an unconventional port has to show that it greets its clients."""
-CONNECT_TIMEOUT_S, OPTIONAL_TIMEOUT_S = 3.0, 2.0
+CONNECT_TIMEOUT_S, OPTIONAL_TIMEOUT_S, LOOKUP_S = 3.0, 2.0, 1.0
 MAX_UPSTREAMS, MAX_HOSTS = 16, 2
 _UNREACHABLE = (errno.ECONNREFUSED, errno.ENOENT, errno.ETIMEDOUT, errno.EHOSTUNREACH)
 _GOODBYES = {b"220": b"QUIT\r\n", b"+OK": b"QUIT\r\n", b"* OK": b"a LOGOUT\r\n"}
@@ -97,6 +97,9 @@ def _endpoints(address: Address, pid: int) -> list[Endpoint]:
         if not hosts and (not pid or network_of(pid) == network_of("self")):
             with suppress(OSError):
                 hosts = HOST.look_up(address.host)
+        elif not hosts and "." not in address.host:
+            with suppress(OSError):
+                hosts = HOST.resolver_of(pid, None).resolve(address.host, LOOKUP_S).addresses
     return [Endpoint(host=it, port=address.port, network_pid=pid) for it in hosts[:MAX_HOSTS]]
 
 

@@ -1,0 +1,11 @@
+"""How nginx logs the address that it looked up when it loaded its configuration. No I/O."""
+
+import re
+
+from engine.walk.routes import CachedAddress
+
+CACHED_ADDRESS = CachedAddress(
+    re.compile(r'^[\d/]+ [\d:]+ \[error\] [^"]*, request: "[^"]*", upstream: "\w+://([\d.]+:\d+)'),
+    ("nginx", "-s", "reload", "-c"),
+    "To make this last, add `resolver 127.0.0.11 valid=5s` and name the backend in a variable.",
+)

@@ -1,0 +1,224 @@
+"""Explains why a proxy has no route to a container, or uses a wrong address for it. No I/O."""
+
+import re
+import shlex
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from engine.checks.container_commands import exec_prefix
+from engine.checks.model import Check, CheckedObject
+from engine.checks.sites import catalogue, walk_causes
+from engine.checks.sites.targets import PageTarget
+from engine.core.integrations import ExtensionPoint
+from engine.core.net.host_names import is_address
+from engine.topology.containers import ContainerHealth, ContainerRecord
+from engine.topology.proxy.model import LabelProblem, ProxyConfig
+from engine.walk.addresses import parsed
+from engine.walk.container_causes import absence, label_text
+from engine.walk.container_links import ContainerLinks
+from engine.walk.errors import LoggedError, decisive_error, quoted
+from engine.walk.inquiry import Inquiry
+from engine.walk.model import Cause, Response, Step, StepResult, System, WalkedService
+from engine.walk.waits import connecting_to
+
+_WITHOUT_ROUTE = (404, 503)
+_READY = (ContainerHealth.NONE, ContainerHealth.HEALTHY)
+
+
+class CachedAddress(NamedTuple):
+    """The traits of a proxy that looks up its backends only when it loads its configuration."""
+
+    pattern: re.Pattern[str]
+    """Finds the ``IP:PORT`` in the error of a failed request."""
+    reload: tuple[str, ...]
+    """The command that reloads it, without the main file of its configuration."""
+
+    advice: str
+
+
+CACHED_ADDRESSES = ExtensionPoint[CachedAddress]("cached_address")
+
+
+class ContainerRoutes:
+    """The containers to which a proxy should pass the requests for one page."""
+
+    def __init__(
+        self, page: PageTarget, services: Mapping[str, WalkedService], system: System
+    ) -> None:
+        self._system, self._links = system, ContainerLinks(services, system)
+        site, route = page.site, page.route
+        self._config = system.proxy_config(site.proxy) if self._links.records else ProxyConfig()
+        names = {*site.host_names, *site.name_patterns}
+        self._routes = [
+            (it, record)
+            for it in self._config.labelled_routes
+            if route
+            and it.path == route.path
+            and (names & set(it.hosts) or not (names or it.hosts))
+            if site.address and site.address.port in it.ports
+            if (record := self._links.named(it.container))
+        ]
+        self.page = page
+        """The page with the present addresses of its containers, which may be newer than the map."""
+        if route and (
+            upstreams := tuple(dict.fromkeys(at for it, _ in self._routes for at in it.upstreams))
+        ):
+            self.page = page._replace(route=replace(route, upstreams=upstreams))
+
+    def is_missing(self, status: int) -> bool:
+        """Check whether the proxy itself has answered with ``status``, because it has no route."""
+        usable = (
+            it.is_running and it.health in _READY and not route.problem
+            for route, it in self._routes
+        )
+        return status in _WITHOUT_ROUTE and bool(self._routes) and not any(usable)
+
+    def judged(self, response: Response) -> Response:
+        """Count a missing route as a failure. No application has logged anything about that request."""
+        is_missing = self.is_missing(response.result.status)
+        return (
+            Response(response.result._replace(is_failure=True), {}, {}) if is_missing else response
+        )
+
+    def why_missing(self, inquiry: Inquiry) -> Cause | None:
+        """Explain a missing route by its container's state, its labels or its health check."""
+        route, record = max(self._routes, key=lambda it: (it[1].is_running, it[1].created_s))
+        site, service = self.page.site, self._links.service_of(record)
+        state = f"is {record.health}" if record.is_running else record.state
+        problem = route.problem if record.addresses else None
+        detail = f"{record.name} {'has a wrong label' if problem else state}"
+        inquiry.steps.append(
+            Step(f"{site.proxy} has no route for {site.name}", StepResult.FAILED, detail)
+        )
+        if problem:
+            return self._wrong_label(record, problem)
+        if not record.is_running:
+            return (
+                inquiry.ask(service.name)
+                if service
+                else replace(absence(record), services=(site.proxy,))
+            )
+        deeper = None
+        if service and not record.is_check_broken:
+            failing = [it for it in route.upstreams[:1] if inquiry.connect(site.proxy, it)]
+            deeper = inquiry.containers.why_unreachable(site.proxy, failing[0]) if failing else None
+            deeper = deeper or inquiry.ask(service.name)
+            if deeper and (deeper.is_confirmed or service.has_just_crashed):
+                return deeper
+        return self._unready(record, inquiry).with_evidence(deeper.summary if deeper else "")
+
+    def _cause(
+        self, check: Check, subject: CheckedObject, text: str, record: ContainerRecord
+    ) -> Cause:
+        owner, proxy = self._links.service_of(record), self.page.site.proxy
+        names = tuple(dict.fromkeys((owner.name if owner else proxy, proxy)))
+        return Cause(True, subject, text, services=names, is_new=True, check=check.id)
+
+    def _no_route(self, reason: str) -> str:
+        return f"{self.page.site.proxy} has no route for {self.page.site.name}, because {reason}."
+
+    def _wrong_label(self, record: ContainerRecord, problem: LabelProblem) -> Cause:
+        reason = f"{label_text(record, problem.label)} {problem.text}"
+        if other := self._links.named(problem.other_container):
+            spelled = next((it for it in other.labels if it.lower() == problem.other_label), "")
+            reason += f" {other.located(other.name, f'labels/{spelled}')}"
+        return self._cause(
+            catalogue.WRONG_LABEL,
+            CheckedObject("label", problem.label),
+            self._no_route(reason),
+            record,
+        )
+
+    def _unready(self, record: ContainerRecord, inquiry: Inquiry) -> Cause:
+        lines = record.health_output.splitlines()
+        output = quoted(decisive_error(lines) or LoggedError(lines[-1])) if lines else ""
+        check = record.located(f"the health check of {record.name}", "healthcheck/test")
+        if output:
+            inquiry.steps.append(Step(f"health check of {record.name}", StepResult.FAILED, output))
+        if record.is_check_broken:
+            kind, reason = catalogue.BROKEN_HEALTH_CHECK, f"{check} cannot run: {output}"
+        elif record.health is ContainerHealth.UNHEALTHY:
+            kind, reason = walk_causes.UNHEALTHY, f"{check} fails: {output}"
+        else:
+            kind, reason = (
+                walk_causes.STARTING,
+                f"{check} has not passed since its start{output and f': {output}'}",
+            )
+        cause = self._cause(
+            kind, CheckedObject("container", record.name), self._no_route(reason), record
+        )
+        return replace(cause, next_command=record.health_command)
+
+    def wrong_address(self, response: Response, inquiry: Inquiry) -> Cause | None:
+        """Return why the proxy has used another address than the one that the walk can reach."""
+        proxy = self.page.site.proxy
+        if (own := self._links.network_of(proxy)) is None:
+            return None
+        pending = connecting_to(response.processes.get(proxy, ()))
+        for route, record in self._routes:
+            for network, link in record.networks.items():
+                is_shared = not own.networks.keys().isdisjoint(record.networks)
+                if (
+                    is_shared
+                    and network not in own.networks
+                    and any(it.host == link.address for it in pending)
+                ):
+                    inquiry.steps.append(
+                        Step(f"{proxy} → {link.address}", StepResult.FAILED, "no answer")
+                    )
+                    text = f"{proxy} connects to {record.name} in the network {network}, which {proxy} is not in."
+                    cause = self._cause(
+                        catalogue.WRONG_LABEL,
+                        CheckedObject("label", route.network_label),
+                        text,
+                        record,
+                    )
+                    return cause.with_evidence(
+                        f"Name a shared network in {label_text(record, route.network_label)}."
+                    )
+        if (cached := CACHED_ADDRESSES.for_program(self._config.program)) is None:
+            return None
+        logged = (
+            parsed(at) for it in response.lines.get(proxy, ()) for at in cached.pattern.findall(it)
+        )
+        current = {
+            at for it in self.page.upstreams for at in self._system.resolve(proxy, it.host) or ()
+        }
+        used = [it for it in (*logged, *pending) if it and it.host not in current]
+        for upstream in (it for it in self.page.upstreams if not is_address(it.host)):
+            target = self._links.link(proxy, upstream).target
+            old = next((it for it in used if it.port == upstream.port), None)
+            if old and target and (now := sorted(target.addresses & current)):
+                inquiry.steps.append(
+                    Step(
+                        f"{proxy} → {old}",
+                        StepResult.FAILED,
+                        f"a former address of {upstream.host}",
+                    )
+                )
+                text = f"{proxy} still uses the address {old.host} for {upstream.host}, but {target.name} now has {now[0]}."
+                position = self._system.upstream_position(proxy, upstream)
+                cause = self._cause(
+                    catalogue.STALE_ADDRESS, CheckedObject("host", upstream.host), text, own
+                )
+                command = shlex.join(
+                    (*exec_prefix(own.id), *cached.reload, *self._config.files[:1])
+                )
+                cause = replace(cause, next_command=command, is_repair=True)
+                return cause.with_evidence(
+                    position and f"The name is in {position}.", cached.advice
+                )
+        return None
+
+    def wrong_scheme(self, status: int) -> Cause | None:
+        """Suspect a label that makes the proxy speak TLS to a container."""
+        for route, record in self._routes:
+            if route.tls_label and status == 500:
+                text = f"The container may not offer the trusted TLS that {label_text(record, route.tls_label)} demands."
+                cause = self._cause(
+                    catalogue.WRONG_LABEL, CheckedObject("label", route.tls_label), text, record
+                )
+                return replace(cause, is_confirmed=False)
+        return None
