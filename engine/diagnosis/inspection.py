@@ -89,10 +89,16 @@ def decide_inspection(
     manifest = _manifest(services, system_map, findings)
     results = CheckResults(_DEFINITIONS)
     results.add(replace(report, findings=tuple(findings)), report.at_ms, manifest)
+    sources = {check_finding_digest(it, report.node): it for it in reversed(findings)}
+    # The ledger's form has only a digest of a name with spaces.
+    names = {digest: ServiceName(it.service) for digest, it in sources.items()}
     # All checks have run, so no finding has to wait for the report of an underlying problem.
     tracked = tuple(
         it._replace(
-            onset_ms=report.at_ms - SETTLE_MS, recorded=replace(it.recorded, preexisting=True)
+            onset_ms=report.at_ms - SETTLE_MS,
+            recorded=replace(
+                it.recorded, preexisting=True, service=names.get(it.digest, it.service)
+            ),
         )
         for it in results.current(report.at_ms)
     )
@@ -104,7 +110,6 @@ def decide_inspection(
         findings=tracked,
         current_findings=frozenset(it.digest for it in tracked),
     )
-    sources = {check_finding_digest(it, report.node): it for it in reversed(findings)}
     causes: dict[tuple[str, CheckedObject], InspectedCause] = {}
     for problem in sorted(tracked, key=lambda it: (it.is_cause, not it.is_site_outage)):
         if not problem.is_critical or problem.check.is_reproduced:

@@ -2,6 +2,7 @@
 
 import errno
 import re
+import shlex
 from collections.abc import Iterator
 
 from msgspec.structs import replace
@@ -9,7 +10,7 @@ from msgspec.structs import replace
 from engine.checks.model import Check, CheckedObject
 from engine.checks.sites import catalogue, walk_causes
 from engine.telemetry.known_causes import cause_in
-from engine.topology.containers import ContainerRecord, ContainerState
+from engine.topology.proxy.container_records import ContainerRecord, ContainerState
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import is_local
 from engine.walk.container_links import ContainerLinks, Link, LinkProblem
@@ -197,6 +198,11 @@ def with_settings(cause: Cause, service: WalkedService, error: LoggedError | Non
     """Add the settings of a container that bear on its own problem, of which it has logged ``error``."""
     if service.record is None or cause.services[:1] != (service.name,):
         return cause
+    if cause.object.kind == "path":  # The machine has another path for it, or none.
+        path, mount = cause.object.name, service.record.mount_of(cause.object.name)
+        outside = mount.source + path.removeprefix(mount.target) if mount and mount.source else ""
+        command = shlex.join(("ls", "-ldn", outside)) if outside else service.log_command
+        cause = replace(cause, next_command=command, is_repair=False)
     sentences = dict.fromkeys(_bearing(cause, service, service.record, error or LoggedError("")))
     return cause.with_evidence(*(it for it in sentences if it not in cause.summary))
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from engine.core.net.host_names import is_address
 from engine.telemetry.known_causes import cause_in
-from engine.topology.containers import HOST_NETWORK, ContainerRecord, ContainerState
+from engine.topology.proxy.container_records import HOST_NETWORK, ContainerRecord, ContainerState
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import is_local
 from engine.walk.errors import LoggedError

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.topology.containers import ContainerHealth, ContainerRecord, ContainerState
+from engine.topology.proxy.container_records import ContainerHealth, ContainerRecord, ContainerState
 from engine.topology.proxy.model import Address
-from engine.walk.model import NEW_S, WalkedService
+from engine.walk.model import WalkedService
 
 JUST_CRASHED_S = 60
 
@@ -38,7 +38,7 @@ def with_records(
         exit="" if is_running else first.exit or service.exit,
         was_stopped=first.state is ContainerState.STOPPED or (service.was_stopped and not running),
         has_just_crashed=has_just_crashed,
-        new_since_s=now_s - NEW_S,
+        read_s=now_s,
     )
 
 

@@ -10,9 +10,9 @@ from engine.telemetry.known_causes import cause_in
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import is_local
 from engine.walk.container_causes import LinkCauses
-from engine.walk.container_links import REJECTED_LOGIN, ContainerLinks, LinkProblem
+from engine.walk.container_links import REJECTED_LOGIN, ContainerLinks, Link, LinkProblem
 from engine.walk.errors import LoggedError, errors_in, quoted
-from engine.walk.model import Cause, Step, StepResult, System, WalkedService
+from engine.walk.model import LOG_SLACK_S, NEW_S, Cause, Step, StepResult, System, WalkedService
 from engine.walk.suspects import suspected
 
 MAX_LINKS = 8
@@ -62,6 +62,8 @@ class ContainerTests:
         """Test the links that an error is about. ``is_current`` says that it has ended the request."""
         for address in self.links.meant_by(service, error)[:MAX_LINKS]:
             link = self.links.link(service.name, address)
+            if not (is_current or self._was_logged_since(service, error, link)):
+                continue
             if cause := self._test(service, address):
                 return replace(cause, is_new=cause.is_new or self.links.is_store(link))
             store = self.links.service_of(link.target)
@@ -84,12 +86,7 @@ class ContainerTests:
             if has_error and not is_store:
                 continue  # A logged error says more than an address that may be an unused setting.
             if cause := self._test(service, address):
-                times = (
-                    max(it.created_s, it.finished_s)
-                    for it in (link.target, link.rival, service.record)
-                    if it
-                )
-                is_met = is_store and not has_error and max(times) > service.new_since_s
+                is_met = is_store and not has_error and _age_s(link, service) < NEW_S
                 yield replace(cause, is_new=True) if is_met else suspected(cause)
             elif store and (errors := _rejections(lines.get(store.name, ()))):
                 self._inquiry.steps.append(
@@ -116,6 +113,12 @@ class ContainerTests:
                 return suspected(self._inquiry.why_idle(service))
         return None
 
+    def _was_logged_since(self, service: WalkedService, error: LoggedError, link: Link) -> bool:
+        """Check whether an error is of a link's present state, and not of an earlier start."""
+        recent = self._system.recent_lines(service.name)
+        since = [it.text for it in recent if it.age_s <= _age_s(link, service) + LOG_SLACK_S]
+        return not service.is_running or any(it.key == error.key for it in errors_in(since))
+
     def _test(self, service: WalkedService, address: Address) -> Cause | None:
         link = self.links.link(service.name, address)
         if (link.problem or (link.target and link.port)) and self._inquiry.connect(
@@ -123,6 +126,12 @@ class ContainerTests:
         ):
             return self._inquiry.why_unreachable(service.name, address)
         return None
+
+
+def _age_s(link: Link, caller: WalkedService) -> float:
+    """Return the time since one of a link's containers was last created or has last exited."""
+    records = filter(None, (link.target, link.rival, caller.record))
+    return caller.read_s - max(max(it.created_s, it.finished_s) for it in records)
 
 
 def _rejections(lines: Sequence[str]) -> list[LoggedError]:

@@ -35,7 +35,7 @@ _RELATIVE_PATH = re.compile(
 _ERROR = re.compile(
     r"(?i)error|exception|fatal|emerg|\bcrit|panic|\bfailed|failure|denied|refused|cannot|can't"
     r"|could not|couldn't|unable to|not found|no such|invalid|timed out|unknown directive"
-    r"|not known|in use|\[ALERT\].{0,30}(?:config :|parsing )"
+    r"|\bdial (?:tcp|unix)|not known|in use|\[ALERT\].{0,30}(?:config :|parsing )"
 )
 _EXCEPTION = re.compile(r"(?:Error|Exception|NotFound|Timeout)\b(?: \[\w+\])?:|^error: ")
 _SEVERE = re.compile(r"(?i)fatal|\bemerg|\bcrit|panic|parse error|uncaught|failed at step")
@@ -65,7 +65,7 @@ _NOT_SERVED = re.compile(
 _UNRESOLVED = re.compile(
     r"(?i)name or service not known|name resolution|\bENOTFOUND|EAI_AGAIN|getaddrinfo|no such host"
     r"|could not (?:translate|resolve) host|host not found|could not be resolved|UnknownHost"
-    r"|unknown (?:mysql )?server host"
+    r"|unknown (?:mysql )?server host|\blookup \S+ on \S+:53"
 )
 _PATH = re.compile(r"(?:(?<![\w/.:~-])|(?<=unix:))/(?:[\w.@+-]+/)*[\w.@+-]*[\w@+-]")
 _AS_ROUTE = (

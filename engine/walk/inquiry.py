@@ -92,6 +92,9 @@ class Inquiry:
                 cause = self._first_confirmed(causes)
             else:
                 cause = self._starts.why_not_running(service)
+                if cause.check == walk_causes.EXITED.id:
+                    links = self.containers.test_calls(service, {}, has_error=True)
+                    cause = next(filter(None, links), cause)
             self._asked[name] = cause and self._with_settings(cause, service)
         return self._asked.get(name)
 

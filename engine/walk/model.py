@@ -12,9 +12,9 @@ from engine.checks.evidence.model import ProcessState
 from engine.checks.model import CheckedObject
 from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.targets import PageTarget
-from engine.topology.containers import ContainerRecord
 from engine.topology.health import Availability
 from engine.topology.model import Site
+from engine.topology.proxy.container_records import ContainerRecord
 from engine.topology.proxy.model import Address, ProxyConfig
 from engine.walk.repairs import Repair
 
@@ -158,8 +158,8 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """All containers of its machine, if it has any itself."""
     has_just_crashed: bool = False
     """Whether its platform has just restarted it, so that the previous run explains more."""
-    new_since_s: float = 0
-    """A container that has changed after this Unix time counts as new."""
+    read_s: float = 0
+    """The Unix time of ``records``."""
 
     @property
     def record(self) -> ContainerRecord | None:

@@ -13,7 +13,7 @@ from engine.checks.sites import catalogue, walk_causes
 from engine.checks.sites.targets import PageTarget
 from engine.core.integrations import ExtensionPoint
 from engine.core.net.host_names import is_address
-from engine.topology.containers import ContainerHealth, ContainerRecord
+from engine.topology.proxy.container_records import ContainerHealth, ContainerRecord
 from engine.topology.proxy.model import LabelProblem, ProxyConfig
 from engine.walk.addresses import parsed
 from engine.walk.container_causes import absence, label_text
@@ -88,7 +88,7 @@ class ContainerRoutes:
         site, service = self.page.site, self._links.service_of(record)
         state = f"is {record.health}" if record.is_running else record.state
         problem = route.problem if record.addresses else None
-        detail = f"{record.name} {'has a wrong label' if problem else state}"
+        detail = f"it rejects a label of {record.name}" if problem else f"{record.name} {state}"
         inquiry.steps.append(
             Step(f"{site.proxy} has no route for {site.name}", StepResult.FAILED, detail)
         )

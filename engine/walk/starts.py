@@ -9,9 +9,9 @@ from engine.checks.model import CheckedObject
 from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import INVALID_CONFIGURATION
 from engine.core.exit_codes import exit_in
-from engine.topology.containers import ContainerState
+from engine.topology.proxy.container_records import ContainerState
 from engine.walk.container_causes import absence
-from engine.walk.errors import LoggedError, decisive_error, errors_in, quoted
+from engine.walk.errors import MAX_LINE_CHARS, LoggedError, decisive_error, errors_in, quoted
 from engine.walk.mentions import CONFINEMENT, MentionTests
 from engine.walk.model import NEW_S, Cause, Step, StepResult, System, WalkedService, not_checked
 from engine.walk.paths import path_cause, with_repair
@@ -163,10 +163,13 @@ class StartTests:
             subject, kind = CheckedObject("path", source.path), INVALID_CONFIGURATION.id
             invalid = Cause(not newer, subject, summary, command, (name,), True, kind)
             return invalid.with_evidence(newest_changes(name, newer))
-        if cause is not None and cause.object.kind == CONFINEMENT:
+        is_callees = service.records and cause and cause.services[:1] not in ((), (name,))
+        if cause is not None and (is_callees or cause.object.kind == CONFINEMENT):
             return cause
         is_unread = bool(self._system.unread_logs(name))
         log = "its log was not read" if is_unread else "no error was found in its log"
+        if service.records and (last := [it for it in self._system.last_lines(name) if it.strip()]):
+            log = f"its last log line is {quoted(LoggedError(last[-1][:MAX_LINE_CHARS]))}"
         summary = f"{name} has exited ({service.exit}), and {log}."
         suspect = unproven_cause(service, error, self._system)
         if error is None and suspect is not None:

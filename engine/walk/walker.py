@@ -81,7 +81,11 @@ def walk_site(
     if result.is_failure or is_gone or (cause and cause.is_confirmed):
         return ended(Availability.DOWN, f"is down ({what})", cause)
     # The probe has reached this backend directly, which the proxy's user may be unable to do.
-    gated = [page._replace(route=login)] if login and not login.directory else []
+    gated = (
+        [ContainerRoutes(page._replace(route=login), services, system).page]
+        if login and not login.directory
+        else []
+    )
     if dead := _dead_backend(gated, inquiry):
         why = f"{site.proxy} cannot reach the backend behind its login"
         return ended(Availability.DOWN, f"is down ({why})", dead)

@@ -32,8 +32,8 @@ from engine.integrations.docker.state import (
     parse_events,
     parse_exit_events,
 )
-from engine.topology.containers import ContainerRecord
 from engine.topology.proxy import containers
+from engine.topology.proxy.container_records import ContainerRecord
 from engine.topology.proxy.containers import ContainerReader
 
 DOCKER_SOCKET = "/var/run/docker.sock"

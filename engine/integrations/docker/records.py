@@ -17,14 +17,14 @@ from engine.integrations.docker.state import (
     unix_ms,
     was_stopped,
 )
-from engine.topology.containers import (
+from engine.topology.mentions import mentioned_addresses
+from engine.topology.proxy.container_records import (
     ContainerHealth,
     ContainerMount,
     ContainerRecord,
     ContainerState,
     NetworkLink,
 )
-from engine.topology.mentions import mentioned_addresses
 from engine.topology.proxy.model import Address
 
 MAX_VARIABLES, MAX_OUTPUT_CHARS = 512, 1_000

@@ -20,7 +20,7 @@ from engine.host.users import User
 from engine.integrations.docker import client
 from engine.integrations.docker.container_reader import MAX_RESPONSE_BYTES, own_socket
 from engine.integrations.docker.log_stream import FrameDecoder
-from engine.topology.containers import ContainerRecord
+from engine.topology.proxy.container_records import ContainerRecord
 from engine.walk.model import PathProblem, PathTest, WalkedService
 from engine.walk.read.paths import examine_mount
 from engine.walk.read.platforms import (

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.core.integrations import ExtensionPoint
-from engine.topology.containers import HOST_NETWORK, ContainerRecord
+from engine.topology.proxy.container_records import HOST_NETWORK, ContainerRecord
 from engine.topology.proxy.directives import Container
 from engine.topology.proxy.files import ConfigFiles
 

@@ -12,7 +12,7 @@ from engine.host import clock, files, identity
 from engine.host.access import has_access
 from engine.host.processes import path_in_root, root_of
 from engine.host.users import User
-from engine.topology.containers import ContainerMount
+from engine.topology.proxy.container_records import ContainerMount
 from engine.walk.model import PathProblem, PathTest
 
 MAX_DEPTH, MIN_FREE_BYTES = 24, 64 << 10

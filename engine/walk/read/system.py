@@ -41,8 +41,8 @@ from engine.host.procfs import read_process_stat, ticks_per_second
 from engine.host.readings import as_strand, reading
 from engine.host.users import User, process_user
 from engine.telemetry.log_redaction import redact_example
-from engine.topology.containers import ContainerRecord
 from engine.topology.model import Site
+from engine.topology.proxy.container_records import ContainerRecord
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.model import Address, ProxyConfig
 from engine.topology.proxy.read import config_of_processes

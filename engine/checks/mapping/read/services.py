@@ -16,8 +16,8 @@ from engine.checks.mapping.read.sockets import ProcessSockets, SocketTable, sock
 from engine.host.identity import own_pid
 from engine.host.processes import network_of, process_tree
 from engine.host.visibility import is_hidden
-from engine.topology.containers import ContainerRecord
 from engine.topology.model import Instance, Service
+from engine.topology.proxy.container_records import ContainerRecord
 from engine.topology.proxy.containers import read_containers
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.read import config_of_processes
