@@ -483,6 +483,7 @@ def add_to_settings(
     from engine.config.discovery.known_problems import known_problem_lines, known_problems_text
     from engine.config.discovery.settings_diff import (
         is_left_out,
+        kept_names,
         new_and_missing_services,
         new_calls,
     )
@@ -498,6 +499,7 @@ def add_to_settings(
         settings, manifest, _ = read_settings(args.file)
     except Malformed as error:
         raise CommandError(f"{error}; or choose another settings file", exit_code=2) from None
+    found = found.renamed(kept_names(found.services, settings.resources, manifest))
     new, gone = new_and_missing_services(found.services, settings.resources, manifest)
     if left_out := [it.name for it in new if is_left_out(it, settings.discovery)]:
         _print_lines(f"left out by known or exclude in [discovery]: {', '.join(left_out)}")

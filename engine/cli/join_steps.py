@@ -242,11 +242,5 @@ def _with_unique_names(
     seen: "ScanResult", node: str, taken: Mapping[ServiceName, str]
 ) -> "ScanResult":
     """Rename the services whose names another node uses, also in the calls between them."""
-    replace = msgspec.structs.replace
     names = {it.name: unique_service_name(it.name, node, taken) for it in seen.services}
-    calls = (
-        replace(it, caller=names.get(it.caller, it.caller), callee=names.get(it.callee, it.callee))
-        for it in seen.calls
-    )
-    services = tuple(replace(it, name=names[it.name]) for it in seen.services)
-    return replace(seen, services=services, calls=tuple(calls), promise=None)
+    return msgspec.structs.replace(seen.renamed(names), promise=None)

@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.config.discovery.capabilities import binding_of
+from engine.config.discovery.project_names import former_names, name_with_project
 from engine.config.host_discovery import DiscoveryConfig, has_options
 from engine.config.loader import EngineSettings, binding_digest, with_discovered_workloads
 from engine.config.services import internal_name
@@ -264,9 +265,11 @@ def _removals(
     probed = settings.promise.service if settings.promise is not None else ""
     for spec in (it for it in fleet.service if it.is_on_host and it.name != probed):
         binding, removal = bindings.get(spec.name), RemovedWorkload(spec.name, spec.bound)
-        shown = there.name if (there := scan.found.get(spec.workload)) else spec.name
+        there = scan.found.get(spec.workload)
+        # A pattern that matches only the project must not drop a service that joined without it.
+        shown = (former_names(there) or (there.name,)) if there else ()
         is_discovered = spec.found is not None and spec.name not in settings.resources
-        if is_discovered and (binding is None or config.leaves_out(binding, spec.name, shown)):
+        if is_discovered and (binding is None or config.leaves_out(binding, spec.name, *shown)):
             yield removal, 0.0
         elif has_no_manager(binding) and not is_discovered:
             continue  # The end of a process proves no intent, and the user expects this one to run.
@@ -295,9 +298,10 @@ def additions(
         else:
             name = next(one for one in _names(it, workload) if name_key(one) not in taken)
             details = _details(it)
-            is_unwanted = (
-                config.leaves_out(binding, name, it.name) or name_key(it.name) in described
-            )
+            is_qualified = name != internal_name(it.name)
+            spellings = (it.name, *former_names(replace(it, name=name) if is_qualified else it))
+            is_described = not described.isdisjoint(map(name_key, spellings))
+            is_unwanted = is_described or config.leaves_out(binding, name, *spellings)
             if (
                 is_unwanted
                 or len(details.resource) > MAX_TEXT
@@ -315,6 +319,8 @@ def additions(
 def _names(service: DiscoveredService, workload: str) -> Iterator[str]:
     """Yield names for a service, in order of preference."""
     yield internal_name(service.name)
+    if qualified := name_with_project(service):
+        yield internal_name(qualified)
     yield internal_name(f"{service.name} {service.place}")
     digest = hashlib.sha256(workload.encode()).hexdigest()
     for digits in range(6, 24):

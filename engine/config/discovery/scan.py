@@ -17,6 +17,7 @@ from engine.config.discovery.listeners import with_listeners
 from engine.config.discovery.monitoring_tools import MonitoringTool, may_be_monitoring_tool
 from engine.config.discovery.probe_target import with_front_page_check
 from engine.config.discovery.processes import metrics_addresses, with_processes
+from engine.config.discovery.project_names import name_with_project
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.undo import with_undo
 from engine.config.services import internal_name
@@ -69,6 +70,21 @@ class ScanResult(msgspec.Struct, frozen=True):
     """The user-facing URL to probe, if one was found."""
     system_map: SystemMap = SystemMap()
     sites: tuple[SiteHealth, ...] = ()
+
+    def renamed(self, names: Mapping[str, str]) -> "ScanResult":
+        """Return this result with other names for some services, also in the calls and the probe."""
+
+        def new(name: str) -> str:
+            return names.get(name, name)
+
+        replace, probe = msgspec.structs.replace, self.promise
+        calls = (replace(it, caller=new(it.caller), callee=new(it.callee)) for it in self.calls)
+        return replace(
+            self,
+            services=tuple(replace(it, name=new(it.name)) for it in self.services),
+            calls=tuple(calls),
+            promise=probe and replace(probe, service=new(probe.service)),
+        )
 
 
 async def discover_services(
@@ -256,7 +272,7 @@ async def _discover_metrics(
 
 
 def _with_unique_names(found: Iterable[DiscoveredService]) -> tuple[DiscoveredService, ...]:
-    """Sort the services by location and name, and add the location to names that collide.
+    """Sort the services by location and name, and add the project or location to names that collide.
 
     What any user can start never changes the name of one of the machine's own services.
     """
@@ -273,7 +289,10 @@ def _with_unique_names(found: Iterable[DiscoveredService]) -> tuple[DiscoveredSe
     for service in ordered:
         name, place = one_line(service.name) or service.place, one_line(service.place)
         if (count if is_personal(service) else own_count)[internal_name(name)] > 1:
-            name = f"{name} ({service.place})"
+            qualified = name_with_project(service)
+            key = internal_name(qualified)
+            is_free = qualified and key not in own_count and key not in taken
+            name = qualified if is_free else f"{name} ({service.place})"
         number = 2
         while internal_name(name) in taken:
             name, number = f"{service.name} {number}", number + 1

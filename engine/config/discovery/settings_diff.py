@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 
 from engine.config.discovery.capabilities import binding_of
+from engine.config.discovery.project_names import former_names
 from engine.config.host_discovery import (
     HOST_TOOLS,
     DiscoveryConfig,
@@ -25,6 +26,7 @@ __all__ = [
     "configured_names",
     "discovery_table_text",
     "is_left_out",
+    "kept_names",
     "new_and_missing_services",
     "new_calls",
 ]
@@ -36,7 +38,19 @@ def configured_names(
     """Pair each discovered service with its name in the settings, or with None if it is not in them."""
     names = ServiceNames.of(manifest.service)
     bound = {_key(fields_of(it)): name for name, it in resources.items()}
-    return [(it, bound.get(_key(it.resource)) or names.match(it.name)) for it in found]
+
+    def by_name(service: DiscoveredService) -> str | None:
+        return next(filter(None, map(names.match, (*former_names(service), service.name))), None)
+
+    return [(it, bound.get(_key(it.resource)) or by_name(it)) for it in found]
+
+
+def kept_names(
+    found: Iterable[DiscoveredService], resources: Mapping[str, Binding], manifest: Manifest
+) -> dict[str, str]:
+    """Return the name in the settings for each discovered name to which a project was added."""
+    pairs = configured_names(found, resources, manifest)
+    return {it.name: name for it, name in pairs if name and former_names(it)}
 
 
 def new_and_missing_services(
@@ -86,7 +100,8 @@ def new_calls(
 def is_left_out(service: DiscoveredService, config: DiscoveryConfig | None) -> bool:
     """Check whether the user has excluded an unlisted service, or deleted it from the settings."""
     binding = binding_of(service.resource) if service.resource else None
-    return bool(config and config.leaves_out(binding, service.name, internal_name(service.name)))
+    names = (service.name, internal_name(service.name), *former_names(service))
+    return bool(config and config.leaves_out(binding, *names))
 
 
 def discovery_table_text(where: DiscoveryOptions, found: Iterable[DiscoveredService]) -> str:
