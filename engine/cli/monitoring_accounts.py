@@ -166,6 +166,11 @@ def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: boo
         f"To check {name} ({PRODUCT_NAMES[kind]}), these statements create a read-only account:",
         *(prefix + it for it in creation_statements(kind, PLACEHOLDER)),
     )
+    if password := access.setup_password():
+        _print(
+            f"They run with the administrator's password from the container's {password.variable}, "
+            "which the checks never use."
+        )
     # Unlike the settings file, a database is never changed unless somebody has agreed.
     if not TerminalPrompter(take_defaults=yes).agreed(f"Run them in {name}?", default=yes):
         _print(f"{name} was not changed. To create the account later, add --yes. See {GUIDE}.")

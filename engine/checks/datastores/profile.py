@@ -36,6 +36,16 @@ class Admission(Enum):
     ANYBODY = 3
 
 
+class SetupPassword(msgspec.Struct, frozen=True):
+    """The administrator's password in the definition of a store's own container."""
+
+    variable: str
+    value: str
+
+    def __repr__(self) -> str:
+        return f"SetupPassword({self.variable})"
+
+
 class ClientTarget(NamedTuple):
     """The server to which an administrator's client must connect."""
 
@@ -106,6 +116,10 @@ class StoreProfile:
         A failed login is counted and can lock the account, so this must not try one.
         """
         return Admission.NOBODY
+
+    def setup_password(self, server: ServerProcess) -> SetupPassword | None:
+        """Return the administrator's password, which may be used only to create the monitoring account."""
+        return None
 
     def client(self, target: ClientTarget) -> list[str]:
         """Return the store's own client with the options that reach ``target``."""

@@ -7,13 +7,14 @@ from pathlib import Path
 
 from engine.checks.collector import Collector
 from engine.checks.datastores.accounts import ACCOUNT_NAME
-from engine.checks.datastores.profile import Admission, ClientTarget, ServerProcess
+from engine.checks.datastores.profile import Admission, ClientTarget, ServerProcess, SetupPassword
 from engine.checks.datastores.read.access import Login, StoreAccess
 from engine.checks.datastores.read.driver import Schemas, StoreDriver, consented_logins
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.integrations.mysql.read.admission import root_admission
 from engine.integrations.mysql.read.collector import MysqlCollector
 from engine.integrations.mysql.read.connection import MysqlConnection
+from engine.integrations.mysql.read.image import image_root_password
 from engine.integrations.mysql.read.schemas import read_schemas
 
 _USERS = (f"'{ACCOUNT_NAME}'@'localhost'", f"'{ACCOUNT_NAME}'@'127.0.0.1'")
@@ -44,6 +45,9 @@ class MysqlDriver(StoreDriver):
 
     def admission(self, server: ServerProcess, user: str, database: str) -> Admission:
         return root_admission(server.pid)
+
+    def setup_password(self, server: ServerProcess) -> SetupPassword | None:
+        return image_root_password(server)
 
     def client(self, target: ClientTarget) -> list[str]:
         config, is_mariadb = target.config, target.server and target.server.program == "mariadbd"

@@ -17,6 +17,7 @@ from engine.checks.datastores.profile import (
     Admission,
     ClientTarget,
     ServerProcess,
+    SetupPassword,
     StoreProfile,
     profile_of,
 )
@@ -89,7 +90,7 @@ class Login(msgspec.Struct, frozen=True, kw_only=True):
     user: str = ""
     password: str = ""
     is_administrator: bool = False
-    """Whether this is the access that the local administrator has without a password."""
+    """Whether this is the local administrator's access, which has a password only with consent."""
     is_consented: bool = False
     """Whether the user has just agreed to this attempt, which may fail."""
 
@@ -198,8 +199,9 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         return stored if stored and stored.type is self.type else None
 
     def administrator_logins(self, *, is_consented: bool = False) -> list[Login]:
-        """Return the logins that are known to need no password. With consent, an unknown one counts too.
+        """Return the logins that are known to need no password.
 
+        With consent, an unknown one counts too, and so does one with ``setup_password``.
         There are none if the settings name an account.
         """
         if self.config.user or self.config.password_file or self.config.password_env:
@@ -209,12 +211,26 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         if self.server is None or not (user := self.profile.administrator(self.server)):
             return []
         local = [it for it in self.endpoints if it.path][:1]
-        if not self._admits(self.server, user, if_unknown=is_consented):
+        password = found.value if is_consented and (found := self.setup_password()) else ""
+        if not (password or self._admits(self.server, user, if_unknown=is_consented)):
             return []
         return [
-            Login(endpoint=it, user=user, is_administrator=True, is_consented=is_consented)
+            Login(
+                endpoint=it,
+                user=user,
+                password=password,
+                is_administrator=True,
+                is_consented=is_consented,
+            )
             for it in local
         ]
+
+    def setup_password(self) -> SetupPassword | None:
+        """Return the administrator's password from the store's container, unless none is needed."""
+        if self.server is None or (found := self.profile.setup_password(self.server)) is None:
+            return None
+        user = self.profile.administrator(self.server)
+        return None if self._admits(self.server, user, if_unknown=False) else found
 
     def _admits(self, server: ServerProcess, user: str, *, if_unknown: bool) -> bool:
         """Check, without a login, whether ``server`` would admit this process as ``user``."""
@@ -245,7 +261,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         for login in logins:
             try:
                 is_anonymous = login.is_administrator and not login.user
-                if is_anonymous or login.is_consented or is_other_database:
+                if is_anonymous or (login.is_consented and not login.password) or is_other_database:
                     return driver(self, login)
                 return self._log_in_to_account(driver, login)
             except StoreError as error:

@@ -1,4 +1,4 @@
-"""Creates monitoring accounts in data stores, by logging in as the local administrator without a password."""
+"""Creates monitoring accounts in data stores, by logging in as the local administrator."""
 
 import secrets
 import shlex
@@ -45,7 +45,7 @@ def create_account(
     With ``may_signal``, the account may also cancel and end the sessions of a SQL database.
 
     Raises:
-        StoreError: The local administrator has no access without a password, or a statement failed.
+        StoreError: The local administrator cannot log in, or a statement failed.
     """
     driver_of(access.type).run_setup(access, _statements(account, may_signal), account.password)
 

@@ -103,3 +103,42 @@ def test_root_gets_no_failed_login(identified, is_read, tmp_path):
                 pytest.raises(CheckUnavailableError, match=r"db\.setup"),
             ):
                 monitor.run(once=True)
+
+
+@pytest.mark.fleet
+@pytest.mark.skipif(not PROGRAM or os.geteuid() != 0, reason="needs root, and MariaDB or MySQL")
+@pytest.mark.parametrize("variable", ["MARIADB_ROOT_PASSWORD", "MYSQL_ROOT_PASSWORD_FILE"])
+def test_the_root_password_of_a_container_only_creates_the_account(
+    variable, tmp_path, monkeypatch, capsys
+):
+    secret, paths, is_file = tmp_path / "secret", DataPaths(tmp_path / "data"), "FILE" in variable
+    secret.write_text("outdated\n")
+    monkeypatch.setenv(variable, str(secret) if is_file else "made-up-Heron")
+    with mysql_after("ALTER USER root@localhost IDENTIFIED BY 'made-up-Heron'") as (pid, cursor):
+        services = (ServiceTarget(name="db", pids=(pid,), containers=("abc",)),)
+
+        def connections():
+            cursor.execute("SHOW GLOBAL STATUS LIKE 'Connections'")
+            return int(cursor.fetchone()[1])
+
+        def check():
+            with closing(Monitor(pid, credentials_dir=paths.credentials)) as monitor:
+                monitor.services = services
+                monitor.run(once=True)
+
+        before = connections()
+        offer_accounts(services, {"db"}, paths, yes=False)
+        with pytest.raises(CheckUnavailableError, match="no monitoring account"):
+            check()
+        assert connections() == before
+        assert variable in capsys.readouterr().out
+
+        if is_file:
+            for _ in range(3):
+                offer_accounts(services, {"db"}, paths, yes=True)
+            assert connections() == before + 1, "a rejected password is not tried again"
+            secret.write_text("made-up-Heron\n")
+        offer_accounts(services, {"db"}, paths, yes=True)
+        check()
+    stored = "".join(it.read_text() for it in paths.credentials.iterdir())
+    assert "Heron" not in stored + capsys.readouterr().out

@@ -1,0 +1,42 @@
+"""From Docker's events to the proposed start of a database container that was left stopped."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+
+from engine.checks.sites.catalogue import SITE_DOWN
+from engine.core.types import StartService
+from engine.integrations.docker.state import parse_exit_events, state_from_docker
+from engine.summary.builder import build_summary
+from engine.summary.formatting import headline
+from tests.unit.agents.checked_site import CHECKS, DB
+from tests.unit.agents.test_site_outages import fail, server_with
+from tests.unit.remediation.orchestrators.test_docker_state import ID, container
+
+
+@pytest.mark.parametrize(
+    ("events", "code", "statuses"),
+    [
+        ("start die stop", 0, [500]),
+        ("start stop die", 0, [500]),
+        ("start stop die", 137, [500]),
+    ],
+)
+def test_a_database_left_stopped_is_called_stopped_and_started(events, code, statuses):
+    server = server_with(CHECKS | {SITE_DOWN.id: SITE_DOWN})
+    actor = {"Attributes": {"exitCode": str(code)}}
+    lines = "\n".join(json.dumps({"Action": it, "Actor": actor}) for it in events.split())
+    exited = container(State_Status="exited", State_Running=False, State_ExitCode=code)
+    state = state_from_docker([exited], {ID: parse_exit_events(lines)})
+    server.processes[DB] = replace(
+        state, run="first", started_ms=1, release="", ended_ms=server.now_ms
+    )
+    for status in statuses:
+        fail(server, "shop.test", status)
+        server.run(9, step_s=3)
+    server.run(51, step_s=3)
+
+    [incident] = server.incidents
+    assert {(type(it), it.service) for it in server.actions} == {(StartService, DB)}
+    assert "db was stopped" in headline(build_summary(incident, server.council))
