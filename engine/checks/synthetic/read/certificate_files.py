@@ -12,6 +12,7 @@ from typing import NamedTuple
 from engine.checks.collector import ServiceFiles, ServiceTarget
 from engine.checks.fix_readings import CertificateFix, CertificateSource
 from engine.checks.synthetic.certificates import Certificate, can_replace
+from engine.checks.synthetic.read.key_pairs import public_key_of, public_keys_in
 from engine.checks.synthetic.read.tls import parse_certificates
 from engine.host.files import glob, is_link, real_path, regular_text, which
 from engine.host.processes import path_in_root
@@ -19,7 +20,6 @@ from engine.host.processes import path_in_root
 CERTBOT_DIRECTORY = Path("/etc/letsencrypt")
 MAX_FILES = 64
 MAX_RENEWAL_FILES = 1_000
-_PRIVATE_KEY = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [A-Z ]*KEY-----")
 _SETTING = re.compile(r"(?m)^(\w+) *= *(.*?) *$")
 
 
@@ -105,18 +105,8 @@ def _text(path: str) -> str:
 
 def _has_key(certificate: Certificate, texts: Mapping[str, str]) -> bool:
     """Check whether one of a service's files has the private key of ``certificate``."""
-    from cryptography import x509  # Slow to import, and many machines serve no TLS.
-    from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives.serialization import load_pem_private_key
-
-    for block in (it for text in texts.values() for it in _PRIVATE_KEY.findall(text)[:4]):
-        with suppress(ValueError, TypeError, UnsupportedAlgorithm):
-            # Only the public part is used, and validating an RSA key takes up to a second.
-            key = load_pem_private_key(block.encode(), None, unsafe_skip_rsa_key_validation=True)
-            wanted = x509.load_pem_x509_certificate(certificate.pem.encode()).public_key()
-            if key.public_key() == wanted:
-                return True
-    return False
+    wanted = public_key_of(certificate)
+    return any(wanted in public_keys_in(it) for it in texts.values())
 
 
 def _certbot_lineage(leaf: Certificate) -> str:

@@ -8,19 +8,22 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, Collector, CollectorResult
-from engine.checks.model import CollectorStatus
+from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.model import CheckFinding, CollectorStatus
 from engine.checks.synthetic import certificates
 from engine.checks.synthetic.certificates import Certificate, ServedChain, TlsEndpoint
 from engine.checks.synthetic.flows import HttpRequest, StepError
+from engine.checks.synthetic.key_pairs import KEY_MISMATCH, KeyMismatch, mismatch_finding
 from engine.checks.synthetic.read import tls
 from engine.checks.synthetic.read.certificate_files import Replacement, find_replacement
 from engine.checks.synthetic.read.http import HttpSession
-from engine.checks.synthetic.read.sites import tls_sites
+from engine.checks.synthetic.read.key_pairs import find_mismatches
+from engine.checks.synthetic.read.sites import proxy_config, tls_sites
 from engine.checks.synthetic.settings import origin_of
 from engine.core.net.host_names import is_address
 from engine.host import clock, readings
 from engine.host.http_exchange import client_context, failure_reason
+from engine.host.processes import root_of
 from engine.host.waits import has_passed
 
 MAX_ENDPOINTS = 1_000
@@ -53,7 +56,13 @@ class CertificateCollector(Collector):
 
     name = "certificates"
     checks = tuple(
-        it.id for it in (*certificates.CHECKS, certificates.WRONG_NAME, certificates.UNTRUSTED)
+        it.id
+        for it in (
+            *certificates.CHECKS,
+            certificates.WRONG_NAME,
+            certificates.UNTRUSTED,
+            KEY_MISMATCH,
+        )
     )
     interval_s = 10.0
     timeout_s = 90.0
@@ -83,6 +92,10 @@ class CertificateCollector(Collector):
         self._revisions: dict[str, int] = {}
         self._owners: dict[TlsEndpoint, str] = {}
         self._changed_ms: dict[str, int] = {}
+        self._proxy_pids: dict[str, int] = {}
+        self._restarted_ms = 0
+        self._matched: dict[str, object] = {}
+        """The state of each proxy when its certificates last had their keys."""
         self.served: tuple[ServedChain, ...] = ()
         """What each endpoint served in the last run."""
         self.remedies: dict[tuple[str, str], Replacement] = {}
@@ -95,6 +108,7 @@ class CertificateCollector(Collector):
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the certificates of the servers that are due for a check, and return findings for all known ones."""
         deadline = clock.monotonic_s() + READ_BUDGET_S
+        self._notice_restarts(context)
         self._find_endpoints(context)
         self._list_endpoints()
         self._notice_changes(context)
@@ -114,10 +128,51 @@ class CertificateCollector(Collector):
         served = tuple(self._served(context, remedies))
         self.served, self.remedies = served, remedies
         return CollectorResult(
-            certificates.certificate_findings(served, context.now_ms),
+            self._findings(served, context),
             unavailable=tuple(self._unavailable(served)),
             empty_reason="" if served else "none was read",
         )
+
+    def _findings(
+        self, served: Sequence[ServedChain], context: CheckContext
+    ) -> tuple[CheckFinding, ...]:
+        """Return the findings, with one mismatched key in place of its effect on each site."""
+        causes: list[CheckFinding] = []
+        explained: set[TlsEndpoint] = set()
+        for proxy in (it for it in context.services if it.pids and self._sites.get(it.name)):
+            own = [it for it in served if it.service == proxy.name and it.endpoint.is_site]
+            root = root_of(proxy.pids[0]) if proxy.containers else ""
+            for mismatch in self._mismatches(proxy, context):
+                broken = list(filter(mismatch.breaks, own))
+                causes.append(mismatch_finding(proxy.name, mismatch, broken, root))
+                explained.update(it.endpoint for it in broken)
+        others = (it for it in served if it.endpoint not in explained)
+        return (*causes, *certificates.certificate_findings(others, context.now_ms))
+
+    def _mismatches(self, proxy: ServiceTarget, context: CheckContext) -> tuple[KeyMismatch, ...]:
+        """Compare a proxy's files with what it serves. A single run does so only for a wrong name."""
+        leaves = {
+            it.server_name: leaf
+            for it in self._sites[proxy.name]
+            for leaf in self._readings.get(it, _Reading()).chain[:1]
+            if not context.once or it.rejects(leaf)
+        }
+        state = (leaves, self._changed_ms.get(proxy.name), context.now_ms // RESCAN_MS)
+        if not leaves or self._matched.get(proxy.name) == state:
+            return ()
+        found = find_mismatches(proxy.pids[0], proxy_config(proxy), leaves)
+        self._matched[proxy.name] = None if found else state
+        return found
+
+    def _notice_restarts(self, context: CheckContext) -> None:
+        """Read the sites of a proxy again after its restart, which loads its files."""
+        names = {it.name for it in context.services}
+        self._proxy_pids = {name: it for name, it in self._proxy_pids.items() if name in names}
+        self._matched = {name: it for name, it in self._matched.items() if name in names}
+        for it in context.services:
+            if it.pids and self._proxy_pids.get(it.name, it.pids[0]) != it.pids[0]:
+                self._proxy_pids[it.name], self._restarted_ms = it.pids[0], context.now_ms
+                self.read_again(it.name, context.now_ms)
 
     def _list_endpoints(self) -> None:
         sites = [it for own in self._sites.values() for it in own]
@@ -150,7 +205,8 @@ class CertificateCollector(Collector):
             # A process that is new may not listen yet, so the first scan is repeated soon.
             self._scanned_pids = pids if self._scanned_ms else None
             self._scanned_ms = context.now_ms
-        if abs(context.now_ms - self._sites_ms) >= DUE_MS:
+        is_starting = abs(context.now_ms - self._restarted_ms) < SETTLE_MS
+        if is_starting or abs(context.now_ms - self._sites_ms) >= DUE_MS:
             self._find_sites(context)
         if self._plain_site is not None and context.now_ms >= self._redirect_due_ms:
             self._redirect_due_ms = context.now_ms + DUE_MS
@@ -170,6 +226,8 @@ class CertificateCollector(Collector):
                     problems[0],
                 )
             self._sites[service.name] = sites
+            if sites:
+                self._proxy_pids[service.name] = service.pids[0]
 
     def _is_due(self, endpoint: TlsEndpoint, context: CheckContext) -> bool:
         reading, now_ms = self._readings[endpoint], context.now_ms

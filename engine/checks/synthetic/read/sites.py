@@ -11,8 +11,13 @@ from engine.core.net.host_names import is_address
 from engine.core.procfs.tcp import TcpState
 from engine.host.processes import network_of, socket_inodes
 from engine.host.procfs import read_tcp_sockets
-from engine.topology.proxy.model import Binding
+from engine.topology.proxy.model import Binding, ProxyConfig
 from engine.topology.proxy.read import config_of_processes
+
+
+def proxy_config(service: ServiceTarget) -> ProxyConfig:
+    """Return the configuration of the proxy that a running service has, or an empty one."""
+    return config_of_processes(process_tree(service.pids[0]))
 
 
 def tls_sites(service: ServiceTarget) -> tuple[list[TlsEndpoint], tuple[str, ...]]:
