@@ -30,6 +30,11 @@ from engine.checks.sites.targets import GREETING_PORTS
 from engine.checks.synthetic.heartbeats import MISSED
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services, local_platforms
+from engine.config.discovery.spellings import (
+    renamed_services,
+    with_discovered_names,
+    with_stored_name,
+)
 from engine.config.discovery.targets import read_states, service_target
 from engine.core.codec import Malformed
 from engine.core.integrations import Role, integration_of
@@ -119,10 +124,10 @@ async def inspect_machine(
         service_target(it, states.get(it.name), [to.callee for to in calls if to.caller == it.name])
         for it in found
     ]
+    renamed = renamed_services(found)
+    targets = [with_stored_name(it, renamed, config, credentials_dir) for it in targets]
     services = (*targets, *_unmanaged_servers(targets))
-    spellings = {it.configured_name: it.name for it in targets}
-    stores = {spellings.get(name, name): it for name, it in config.datastore.items()}
-    config = replace(config, datastore=stores)
+    config = with_discovered_names(config, targets, renamed)
     scheduler = CheckScheduler(
         partial(
             machine_collectors,
@@ -146,7 +151,7 @@ async def inspect_machine(
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
         local = target if fleet is None or target in known else fleet.local_name(target)
         yield from run_walks(
-            local,
+            renamed.get(local, local),
             known,
             report,
             config.site,
