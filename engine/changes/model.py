@@ -238,6 +238,8 @@ class ServiceState(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     risks: tuple[StateRisks, ...] = ()
     compared: tuple[ChangeKind, ...] = ()
     """The kinds of which the service has parts."""
+    group: str = ""
+    """The project whose services are deployed together with this one, if there is one."""
 
     def risks_of(self, state: Digest) -> tuple[str, ...]:
         """Return the ids of the risks for which restoring ``state`` needs approval."""

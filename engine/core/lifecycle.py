@@ -21,6 +21,7 @@ __all__ = [
     "EXPECTED_DOWN_STATES",
     "STARTING_STATES",
     "ActionHold",
+    "ContainerHealth",
     "LifecycleTracking",
     "ObservedLifecycle",
     "OrchestratorPhase",
@@ -123,6 +124,19 @@ class OrchestratorPhase(StrEnum):
     """The process exited as expected."""
 
 
+class ContainerHealth(StrEnum):
+    """The state of a container's own health check, by which a proxy may route."""
+
+    NONE = ""
+    """The service has no running or waiting container."""
+    UNCHECKED = "unchecked"
+    STARTING = "starting"
+    HEALTHY = "healthy"
+    UNHEALTHY = "unhealthy"
+    CANNOT_RUN = "cannot run"
+    """The check's program is missing, so waiting cannot help."""
+
+
 class ActionHold(StrEnum):
     """Work in progress that blocks all actions on a service. The value is the reason shown to users."""
 
@@ -162,6 +176,7 @@ class ProcessLifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     hold: ActionHold = ActionHold.NONE
     is_unconfirmed: bool = False
     """Whether the orchestrator is late with its answer, so that this state may be out of date."""
+    health: ContainerHealth = ContainerHealth.NONE
 
 
 class OrchestratorReading(Protocol):
@@ -268,7 +283,9 @@ def _running_lifecycle(
 ) -> ProcessLifecycle:
     """Return the lifecycle of a process instance that is running or starting."""
     life = _classify_start(known, told, now_ms, ours=ours)
-    return msgspec.structs.replace(life, may_take_ms=told.may_take_ms)
+    # The released protocol has no such member.
+    health: ContainerHealth = getattr(told, "health", ContainerHealth.NONE)
+    return msgspec.structs.replace(life, may_take_ms=told.may_take_ms, health=health)
 
 
 def _classify_start(
@@ -428,6 +445,14 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
     """Whether requests have timed out during this manual start, so the process is neither dead nor failing."""
     loaded_ms: int = 0
     """When an access log first showed that the loading process serves requests, or 0."""
+    passed_ms: int = 0
+    """When this container was first reported to pass its own health check, or 0."""
+
+    @property
+    def is_deliberate_start(self) -> bool:
+        """Whether a person or a deployment started this process, and not after several failed starts."""
+        is_manual = self.life.state in STARTING_STATES and self.life.by in _MANUAL_INITIATORS
+        return is_manual and self.brief <= MAX_SHORT_LIVED
 
     @property
     def outage_from_ms(self) -> int:
@@ -546,6 +571,11 @@ def with_orchestrator_report(
         and at_ms - view.met_ms >= MAX_OBSERVATION_LAG_MS
     ):
         view = msgspec.structs.replace(view, serving_ms=at_ms)
+    if life.health is ContainerHealth.HEALTHY and not view.passed_ms:
+        is_watched = view.met_ms - life.since_ms <= MAX_OBSERVATION_LAG_MS
+        took_ms = min(at_ms - life.since_ms, UNKNOWN_START_MS) if is_watched else 0
+        longest_ms = max(view.longest_ms, took_ms)
+        view = msgspec.structs.replace(view, passed_ms=at_ms, longest_ms=longest_ms)
     if view.is_worked_on(at_ms):
         view = msgspec.structs.replace(view, worked_ms=at_ms)
     return view

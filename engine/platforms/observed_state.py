@@ -6,7 +6,7 @@ from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.consensus.cluster.replica_status import ReplicaStatus
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
-from engine.core.lifecycle import ActionHold, OrchestratorPhase, Who
+from engine.core.lifecycle import ActionHold, ContainerHealth, OrchestratorPhase, Who
 
 __all__ = ["ObservedState", "StateUnavailableError"]
 
@@ -71,3 +71,5 @@ class ObservedState(msgspec.Struct, frozen=True):
     """The state of each replica, if the orchestrator does not replace failing ones."""
     processes: tuple[int, ...] = ()
     """All main processes of a service that runs without containers, if it can have several."""
+    health: ContainerHealth = ContainerHealth.NONE
+    """The state of the newest container's own health check."""

@@ -5,7 +5,9 @@ from http import HTTPStatus
 
 from msgspec.structs import replace
 
+from engine.agents.changes.container_starts import awaits_route, is_host_overloaded
 from engine.agents.changes.other_causes import Surroundings
+from engine.agents.changes.projects import services_of_other_projects
 from engine.changes.model import ChangeReadings, Period, RouteReadings
 from engine.changes.verdicts.outages import outage_periods
 from engine.changes.verdicts.periods import extended, merged
@@ -13,7 +15,7 @@ from engine.changes.verdicts.rules import FAILING_START_MS, START_MS, AgentEvide
 from engine.changes.verdicts.traffic import JUST_BEFORE_MS, PERIOD_MS
 from engine.checks.sites.outages import OWN_STATUSES
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.lifecycle import START_TIME_FACTOR, ProcessLifecycleState
+from engine.core.lifecycle import START_TIME_FACTOR, ContainerHealth, ProcessLifecycleState
 from engine.core.types import ChangeKind, ServiceName
 from engine.symptoms.exception_surges import ERROR_LEVELS, is_client_error
 from engine.symptoms.exits import KILLED, last_exit
@@ -77,7 +79,7 @@ class EvidenceCollector:
         self._has_worked = self._has_listened = self._failed_at_once = False
         self._edited_ms = made_ms if readings.started_ms - made_ms > OLD_EDIT_MS else 0
         self._read_ms: dict[Link, int] = {}
-        self._pods_fail_ms = 0
+        self._pods_fail_ms = self._unrouted_ms = 0
         self._threw_ms: tuple[int, int] | None = None
         """When this agent first and last saw a new exception since the deployment's restart."""
         self._exceptions = 0
@@ -136,35 +138,36 @@ class EvidenceCollector:
         passed_ms = max(window.health_ms(service)[1], default=0)
         self._has_worked |= passed_ms >= readings.settled_ms + WORKED_CHECK_MS
         self._has_listened |= window.checks.sockets(service, now_ms).listens
-        calls = self._follow_calls(readings, now_ms)
+        if awaits_route(window, service, now_ms) and self._is_own_start(readings):
+            self._unrouted_ms = now_ms
+        sites = [
+            it
+            for it in window.checks.critical(now_ms)
+            if it.is_site_outage and service in services_behind(it, window)
+        ]
+        broken = [it for it in sites if self._has_broken(it, readings, now_ms)]
+        skips_probes = not sites and self._other_project_fails(now_ms)
+        calls = self._follow_calls(readings, now_ms, skips_probes=skips_probes)
         probes = tuple(it for link, it in calls.items() if window.is_own_page(link))
         broke_check = self._passed_before and len(failing) > 1 and not self._has_worked
-        if broke_check and self._visitors_fail(readings, now_ms):
+        if (broken and self._unrouted_ms) or (
+            broke_check and self._visitors_fail(readings, now_ms)
+        ):
             # A probe that passes meanwhile requests another site or route of the proxy.
             probes = tuple(it for it in probes if merged(it.after).failed)
         exceptions, repeats = self._new_exceptions(readings, now_ms)
         self._lines_after = max(self._lines_after, self._error_lines(readings.started_ms))
         lines = None if self._lines_before is None else (self._lines_before, self._lines_after)
         status = window.status(service)
-        sites = [
-            it
-            for it in window.checks.critical(now_ms)
-            if it.is_site_outage and service in services_behind(it, window)
-        ]
-        # A schema has no time of change, and is often read only because something fails.
-        earliest_ms = readings.started_ms - (0 if is_http else SITE_ONSET_MS)
-        broken = [
-            it
-            for it in sites
-            if (it.service == service or not is_http or _is_wrong_page_of(service, it, manifest))
-            and it.recorded.value in OWN_STATUSES
-            and earliest_ms <= it.onset_ms <= readings.settled_ms + SITE_ONSET_MS
-        ]
         # An earlier outage cannot be blamed on a schema that was read late, but may be its effect.
         doubted_ms = readings.started_ms - (SITE_ONSET_MS if is_http else START_MS)
         return AgentEvidence(
             has_site_down=any(it.service == service or it.onset_ms >= doubted_ms for it in sites),
-            broken_site_ms=max((it.seen_ms - it.onset_ms for it in broken), default=0),
+            broken_site_ms=max(
+                (max(0, it.seen_ms - max(it.onset_ms, self._unrouted_ms)) for it in broken),
+                default=0,
+            ),
+            unrouted_ms=self._unrouted_ms,
             has_wrong_page=any(it.recorded.value == HTTPStatus.OK for it in broken),
             needs_traffic=is_http
             and (manifest.is_server(service) or bool(self._links()) or self._has_listened),
@@ -176,9 +179,7 @@ class EvidenceCollector:
             # The demo shop switches to a release only when its process is ready.
             has_started=window.is_rehearsal and not is_dead,
             is_proxy=self._is_proxy(readings),
-            start_ms=max(START_MS, view.life.may_take_ms, START_TIME_FACTOR * view.longest_ms)
-            if view is not None
-            else START_MS,
+            start_ms=self._start_ms(readings),
             has_crashed=has_exited
             and (last_exit(window, service) not in KILLED or around.is_out_of_memory),
             calls=tuple(it for link, it in calls.items() if not window.is_own_page(link)),
@@ -197,6 +198,63 @@ class EvidenceCollector:
             has_other_cause=around.has_other_cause,
             is_overloaded=around.is_overloaded,
             failed_before=self._failed_before or is_unread,
+        )
+
+    def _start_ms(self, readings: ChangeReadings) -> int:
+        """Return how long the service may take to come up."""
+        view = self._window.life(self._service)
+        if view is None:
+            return START_MS
+        waited_ms = self._unrouted_ms + SITE_ONSET_MS - readings.settled_ms
+        return max(START_MS, view.life.may_take_ms, START_TIME_FACTOR * view.longest_ms, waited_ms)
+
+    def _is_own_start(self, readings: ChangeReadings) -> bool:
+        """Check whether the current process came with the deployment, and not with a later restart."""
+        view = self._window.life(self._service)
+        latest_ms = max(readings.settled_ms, self._unrouted_ms) + START_MS
+        return view is not None and view.life.since_ms <= latest_ms
+
+    def _has_broken(self, outage: TrackedFinding, readings: ChangeReadings, now_ms: int) -> bool:
+        """Check whether a site's outage began with the deployment, and points to the service."""
+        service, manifest = self._service, self._window.manifest
+        spec = manifest.spec(service)
+        is_http = spec is not None and spec.kind == "http"
+        # A schema has no time of change, and is often read only because something fails.
+        earliest_ms = readings.started_ms - (0 if is_http else SITE_ONSET_MS)
+        if not earliest_ms <= outage.onset_ms <= readings.settled_ms + SITE_ONSET_MS:
+            return False
+        is_own = outage.service == service
+        if outage.recorded.value in OWN_STATUSES:
+            return is_own or not is_http or _is_wrong_page_of(service, outage, manifest)
+        return is_own and self._should_be_reached(outage, readings, now_ms)
+
+    def _should_be_reached(
+        self, outage: TrackedFinding, readings: ChangeReadings, now_ms: int
+    ) -> bool:
+        """Check whether the service's container runs, and slowness does not explain a gateway error."""
+        window, service = self._window, self._service
+        view = window.life(service)
+        if view is None or not view.life.health:
+            return False
+        is_refused = outage.value in (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE)
+        changes = filter(None, map(window.changes.by_id.get, readings.changes))
+        # Ports, labels and networks are part of the definition.
+        is_redefined = all(it.record.kind is ChangeKind.UNIT for it in changes)
+        if not (is_refused or is_redefined) and is_host_overloaded(window, service, now_ms):
+            return False
+        return (
+            view.life.health in (ContainerHealth.HEALTHY, ContainerHealth.UNHEALTHY)
+            or (is_redefined and window.checks.sockets(service, now_ms).listens)
+            or now_ms - readings.settled_ms >= self._start_ms(readings)
+        )
+
+    def _other_project_fails(self, now_ms: int) -> bool:
+        """Check whether another project may be the reason why the probe of a shared proxy fails."""
+        window = self._window
+        down = {it.service for it in window.checks.current(now_ms) if it.is_site_outage}
+        return any(
+            it in down or window.dead_for(it, now_ms)[0] or window.is_halted(it, now_ms)
+            for it in services_of_other_projects(window, self._service)
         )
 
     def _visitors_fail(self, readings: ChangeReadings, now_ms: int) -> bool:
@@ -267,7 +325,9 @@ class EvidenceCollector:
             it.service == service and (it.upstream or (is_in_front and it.is_entry)) for it in steps
         )
 
-    def _follow_calls(self, readings: ChangeReadings, now_ms: int) -> dict[Link, RouteReadings]:
+    def _follow_calls(
+        self, readings: ChangeReadings, now_ms: int, *, skips_probes: bool
+    ) -> dict[Link, RouteReadings]:
         """Add the newest calls. The totals of access logs stand in for missing readings of routes."""
         if readings.settled_ms != self._settled_ms:
             self._settled_ms, self._read_ms, self._threw_ms = readings.settled_ms, {}, None
@@ -276,7 +336,8 @@ class EvidenceCollector:
         for link in links:
             calls = self._calls.get(link, RouteReadings())
             for it in self._periods(link, self._read_ms.get(link, self._settled_ms), now_ms):
-                calls = replace(calls, after=extended(calls.after, it, PERIOD_MS))
+                if not (skips_probes and link != _ACCESS_LOG and self._window.is_own_page(link)):
+                    calls = replace(calls, after=extended(calls.after, it, PERIOD_MS))
                 self._read_ms[link] = it.to_ms
             self._calls[link] = calls
         return {link: self._calls[link] for link in links if self._calls[link].after}

@@ -3,6 +3,8 @@
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
+from engine.agents.changes.container_starts import is_container_starting
+from engine.agents.changes.projects import services_of_other_projects, share_project
 from engine.agents.changes.siblings import fails_alike, serves_well, unchanged_siblings
 from engine.changes.model import ChangeReadings
 from engine.changes.verdicts.blame import SETTINGS_KINDS
@@ -60,9 +62,10 @@ def survey(
     """Return what speaks for and against a deployment, apart from the service's own requests."""
     service = ServiceName(readings.service)
     controls = unchanged_siblings(window, readings, now_ms)
-    working = _working_dependencies(window, service, controls, now_ms)
-    needed = _dependencies(window, service) - working
-    neighbours = _neighbours(window, service, needed) - working
+    unrelated = _working_dependencies(window, service, controls, now_ms)
+    unrelated |= services_of_other_projects(window, service)
+    needed = _dependencies(window, service) - unrelated
+    neighbours = _neighbours(window, service, needed) - unrelated
     # A sibling that is down may have the same change, and explains no HTTP 500 of this instance.
     has_errors = _recent_failures(window, service, now_ms)[1] > 0
     neighbours -= {
@@ -221,6 +224,8 @@ def _is_cut_off(
 def _is_starting(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether ``service`` was stopped or started a moment ago and has not served a request since."""
     view, spec = window.life(service), window.manifest.spec(service)
+    if is_container_starting(window, service, now_ms):
+        return True
     if view is None or spec is None or now_ms - view.life.since_ms > START_MS:
         return False
     if is_stopped(window, service) or view.is_coming(now_ms):
@@ -253,6 +258,7 @@ def _has_rival(
 
     HTTP 500 comes from the application. Requests that a running application never answers are lost
     in front of it. Nothing tells a data store's change from a caller's, so neither is blamed.
+    Within one project they are one change, for which the caller is blamed while the store runs.
     """
     manifest, service = window.manifest, ServiceName(readings.service)
     if window.dead_for(service, now_ms, RECENT_MS)[0]:
@@ -269,6 +275,9 @@ def _has_rival(
             continue
         callee = service if is_caller else other.service
         spec = manifest.spec(callee)
+        is_own_store = spec is not None and spec.kind != "http" and not is_caller
+        if is_own_store and share_project(window, service, callee):
+            continue
         failed, internal = _recent_failures(window, callee, now_ms)
         callee_fails = 2 * internal > failed or bool(window.bad_answers(callee, 0, now_ms))
         if spec is None or spec.kind != "http" or callee_fails != is_caller:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from engine.agents.changes.container_starts import StartFilter
 from engine.agents.detect import detection
 from engine.agents.detect.mute_reports import MuteReporter
 from engine.agents.detect.symptom_attribution import SymptomAttributor
@@ -83,6 +84,7 @@ class IncidentOpener:
         self._window = window
         self.attributor = SymptomAttributor(council, window, diagnoser)
         self.mutes = MuteReporter(agent, council, window)
+        self._starts = StartFilter(window)
         self._uneasy_since: int | None = None
         self._awaited: set[ServiceName] = set()
         self._awaited_since: int | None = None
@@ -124,6 +126,7 @@ class IncidentOpener:
             it for it in seen if not any(self.attributor.explains(each, it) for each in waiting)
         ]
         anomalies = [it for it in anomalies if not self._is_in_maintenance(it)]
+        anomalies = self._starts.unexplained(anomalies, now.unix_ms)
         taken = self._taken(waiting)
         subject = self._subject_for(anomalies, taken, now)
         if self._is_planned(subject, anomalies):

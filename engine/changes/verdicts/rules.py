@@ -106,9 +106,11 @@ class AgentEvidence(msgspec.Struct, frozen=True, kw_only=True):
     failed_before: bool = False
     has_site_down: bool = False
     broken_site_ms: int = 0
-    """For how long the service has answered a site's probe with an error, if that began with the deployment."""
+    """For how long the service has failed a site's probe since its start, if that began with the deployment."""
     has_wrong_page: bool = False
     """Whether that error has status 200, so that successes in the access log do not contradict it."""
+    unrouted_ms: int = 0
+    """When the start of the service's container last explained why requests did not reach it, or 0."""
 
 
 class _RouteTest(NamedTuple):
@@ -128,7 +130,11 @@ class _RouteTest(NamedTuple):
 def judge(readings: ChangeReadings, own: AgentEvidence, now_ms: int) -> Judgement:
     """Return the verdict on a deployment as of ``now_ms``, with its reason and figures."""
     logged = readings.routes
+    if own.unrouted_ms >= now_ms and not (own.has_crashed or own.repeats_exceptions):
+        is_cleared = own.has_other_cause or own.failed_before or readings.was_down
+        return Judgement(is_suspect=not is_cleared)
     ready_ms = _ready_ms(readings, own)
+    ready_ms = ready_ms and max(ready_ms, own.unrouted_ms)
     tests = [_with_exceptions(_test(it, logged[0], ready_ms), own) for it in logged]
     tests[1:] = [_in_context(it, tests[0]) for it in tests[1:]]
     tests += [_with_exceptions(_test(it, it, ready_ms), own) for it in own.calls]

@@ -11,7 +11,13 @@ import msgspec
 
 from engine.core.exit_codes import OOM_KILL, OUT_OF_MEMORY, describe_exit_code
 from engine.core.io.bounded_json import gc_paused
-from engine.core.lifecycle import ActionHold, OrchestratorPhase, Who
+from engine.core.lifecycle import (
+    UNKNOWN_START_MS,
+    ActionHold,
+    ContainerHealth,
+    OrchestratorPhase,
+    Who,
+)
 from engine.integrations.docker.binding import Compose, Docker
 from engine.platforms.observed_state import ObservedState
 from engine.platforms.status_parsing import MAX_RELEASE
@@ -31,8 +37,10 @@ DRAINED_SUFFIX = ".drained"
 """The end of the name of a replica that was taken out of rotation."""
 REPLACED_SUFFIX = ".replaced-by-incident-commander"
 """The end of the name of a plain container that an undo has replaced and kept."""
-
-
+MAX_START_MS = 600_000
+"""Limit for the time that a health check's settings allow for a start, so that an outage is reported."""
+_DEFAULT_CHECK_NS, _DEFAULT_RETRIES = 30_000_000_000, 3
+"""Docker's defaults for a health check's interval and timeout, and for its retries."""
 _CANNOT_RUN = (126, 127)
 """Exit codes of a shell for a command that is not executable or not found."""
 _NO_SUCH_COMMAND = re.compile(r"\b(?:ba|da|a)?sh: .{1,200}: (?:command )?not found")
@@ -105,6 +113,22 @@ class DockerContainerState(msgspec.Struct, frozen=True, rename="pascal"):
         return self.error[:80] or describe_exit_code(self.exit_code)
 
 
+class HealthCheckTiming(msgspec.Struct, frozen=True, rename="pascal"):
+    """The ``Config.Healthcheck`` section. Times are nanoseconds, and 0 selects the default."""
+
+    start_period: int = 0
+    interval: int = 0
+    timeout: int = 0
+    retries: int = 0
+
+    @property
+    def start_ms(self) -> int:
+        """The time allowed for a start while Docker reports the container as starting."""
+        attempt_ns = (self.interval or _DEFAULT_CHECK_NS) + (self.timeout or _DEFAULT_CHECK_NS)
+        total_ns = self.start_period + (self.retries or _DEFAULT_RETRIES) * attempt_ns
+        return min(max(total_ns // 1_000_000, UNKNOWN_START_MS), MAX_START_MS)
+
+
 class Config(msgspec.Struct, frozen=True, rename="pascal"):
     """The ``Config`` section of a container in the output of ``docker inspect``."""
 
@@ -116,6 +140,7 @@ class Config(msgspec.Struct, frozen=True, rename="pascal"):
     user: str = ""
     working_dir: str = ""
     exposed_ports: dict[str, object] | None = None
+    healthcheck: HealthCheckTiming | None = None
 
 
 class PortBinding(msgspec.Struct, frozen=True, rename="pascal"):
@@ -395,11 +420,13 @@ def state_from_docker(
             replaced_by=Who.DEPLOYMENT,
             replicas=len(containers),
             hold=hold,
+            health=ContainerHealth.STARTING,
         )
     containers = [it for it in containers if not it.is_held_back]
     named = [min(containers, key=lambda it: it.state.started_at)] if grows else containers
     newest = max(containers, key=lambda it: (it.alive, it.state.started_at))
     end, alive = ends.get(newest.id, ContainerExit()), newest.alive
+    health, timing = _health(newest), newest.config.healthcheck or HealthCheckTiming()
     return ObservedState(
         alive,
         " ".join(f"{it.id} {it.state.started_at}" for it in sorted(named, key=_by_id)),
@@ -415,7 +442,19 @@ def state_from_docker(
         replicas=len(containers),
         made="" if grows else newest.id,
         hold=hold,
+        may_take_ms=timing.start_ms if health is ContainerHealth.STARTING else 0,
+        health=health,
     )
+
+
+def _health(container: DockerContainer) -> ContainerHealth:
+    check = container.state.health or HealthCheck()
+    if not container.alive:
+        return ContainerHealth.NONE
+    if check.status == "unhealthy":
+        return ContainerHealth.UNHEALTHY if container.is_unhealthy else ContainerHealth.CANNOT_RUN
+    is_known = check.status in {"starting", "healthy"}
+    return ContainerHealth(check.status) if is_known else ContainerHealth.UNCHECKED
 
 
 def _phase(container: DockerContainer) -> OrchestratorPhase:

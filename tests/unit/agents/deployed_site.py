@@ -14,7 +14,7 @@ from engine.checks.registry import CHECKS as REAL_CHECKS
 from engine.checks.traffic.findings import ALL_ROUTES
 from engine.checks.traffic.statistics import TrafficHistory
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
-from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.service_changes import find_change
 from engine.consensus.state_machine.state import AgreedChange
@@ -92,7 +92,13 @@ class Traffic:
 class DeployedSite(Site):
     """A ``Site`` with a change log. Certified reverts are executed."""
 
-    def __init__(self, seed: int = 1, per_s: float = 3, catalogue: Catalogue = NEWEST) -> None:
+    def __init__(
+        self,
+        seed: int = 1,
+        per_s: float = 3,
+        catalogue: Catalogue = NEWEST,
+        fleet: Manifest = FLEET,
+    ) -> None:
         self.traffic = Traffic(seed, per_s)
         self.memory_kib: Callable[[float], int] = lambda _age_s: 200_000
         self.errors: dict[ServiceName, tuple[str, str]] = {}
@@ -101,7 +107,7 @@ class DeployedSite(Site):
         self.states = {it.name: [state_of(it.name, 0)] for it in FLEET.service}
         self.reverted: list[RevertChange] = []
         self._meter = DeploymentMeter(self.traffic.statistics, self._memory)
-        super().__init__(catalogue, checks={**REAL_CHECKS, **CHECKS})
+        super().__init__(catalogue, checks={**REAL_CHECKS, **CHECKS}, fleet=fleet)
         self.run(120, step_s=4)
 
     earlier_secrets: tuple[EarlierSecrets, ...] = ()
