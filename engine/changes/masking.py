@@ -79,6 +79,7 @@ _PUBLIC_HEADER = re.compile(
 )
 """A response header whose value lists words such as "Authorization" or "private"."""
 _IMAGE_DIGEST = re.compile(r"(@sha256:[0-9a-f]{12})[0-9a-f]{52}\b")
+_IMAGE_ID = re.compile(r"ID: sha256:[0-9a-f]{64}")
 _RUN = re.compile(r"[A-Za-z0-9]+")
 _DIGEST = re.compile(r"(?<![\w=])([0-9a-f]{12})[0-9a-f]{0,52}(?![\w@])")
 _PLAIN_LABEL = re.compile(r"(?!.*://)[\w.:/@+~ -]*")
@@ -157,6 +158,8 @@ class LineMasker:
         if self._kind is ChangeKind.SCHEMA:
             # Columns are often named "password" or "key", but only a literal can be a secret.
             return re.sub(r"'(?:[^']|'')*'?", MASK, text) if SECRET_HINT.search(text) else text
+        if self._kind is ChangeKind.RELEASE and _IMAGE_ID.fullmatch(text):
+            return text
         if self._has_variables:
             found = _VARIABLE.fullmatch(text)
             if found is None:

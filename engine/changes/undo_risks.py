@@ -20,6 +20,8 @@ LOCKFILES = "lockfiles"
 MOUNTS = "mounts"
 PATH_PERMISSIONS = "path-permissions"
 """Marks an undo that restores only the owner and mode of one path."""
+POSSIBLE_MIGRATION = "possible-migration"
+"""Marks the undo of an image that has run with data whose format is not compared."""
 REFUSED_REQUESTS = "refused-requests"
 """The agents add this risk and ``ALARM_ONLY`` by the effect of a change. All others follow from its parts."""
 SERVICE_DATA = "service-data"
@@ -75,6 +77,10 @@ _WORDING = {
     PATH_PERMISSIONS: _Wording(
         "the fix changes the owner or mode of a path",
         "If the change was intended, users that it locked out get access again.",
+    ),
+    POSSIBLE_MIGRATION: _Wording(
+        "the new version may have migrated the data in its volume or database",
+        "The earlier version may be unable to read the data, so take a backup first.",
     ),
     REFUSED_REQUESTS: _Wording(
         "the requests are rejected or get a fixed answer, which may be intended",

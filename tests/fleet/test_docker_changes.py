@@ -1,7 +1,10 @@
 """Observing and undoing changes to containers on a real Docker daemon."""
 
 import asyncio
+import io
 import json
+import subprocess
+import tarfile
 import tempfile
 import time
 from collections.abc import Iterator
@@ -16,10 +19,12 @@ from engine.changes.undo_risks import undo_risks
 from engine.checks.collector import CheckContext
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.types import ChangeKind, Policy
+from engine.integrations.docker import recreate, writable_layer
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.images import KEPT_IMAGES, KEPT_REPOSITORY, copy_name
 from engine.integrations.docker.observer import ContainerObserver
 from engine.integrations.docker.restorer import ContainerRestorer
+from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.restorer import PartChange
 from engine.platforms.tools import ActionRefusedError
@@ -31,6 +36,7 @@ from tests.fleet.docker_machine import (
     docker_is_missing,
     docker_machine,
 )
+from tests.until import wait_until
 
 MISSING = docker_is_missing() or ("" if compose_tool() else "not installed: docker compose")
 pytestmark = [
@@ -295,22 +301,129 @@ def test_an_undo_returns_to_the_anonymous_volume_and_never_to_an_empty_one(proje
         )
 
 
-def test_files_outside_the_volumes_are_saved(project):
-    docker = partial(project.machine.run, "docker")
-    good = project.read()
-    (project.folder / ".env").write_text("TAG=1.1\n")
+def deploy(project: Site, tag: str) -> None:
+    (project.folder / ".env").write_text(f"TAG={tag}\n")
     project.compose("up", "--detach", "--no-deps", "web")
+
+
+def bad_release(project: Site) -> list[PartChange]:
+    good = project.read()
+    deploy(project, "1.1")
+    return project.changes(good)
+
+
+def runs_only(project: Site, tag: str) -> bool:
+    listed = project.machine.run("docker", "ps", "-a", "--format={{.Names}} {{.State}} {{.Image}}")
+    found = {it for it in listed.splitlines() if "migrate" not in it}
+    return found == {f"shop-web-{it + 1} running shop/web:{tag}" for it in range(2)}
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+def test_files_outside_the_volumes_are_saved(project, monkeypatch, is_large):
+    docker, run, commands = partial(project.machine.run, "docker"), tools.run, []
+    changes = bad_release(project)
     docker("exec", "shop-web-2", "sh", "-c", "echo upload >/photo")
     clean, written = (
         copy_name(it, project.inspect(it, "{{.Id}}")) for it in ("shop-web-1", "shop-web-2")
     )
-    changes = project.changes(good)
+    volumes = docker("volume", "ls", "--quiet")
+    monkeypatch.setattr(tools, "run", lambda argv, *it: commands.append(argv[1]) or run(argv, *it))
+    if is_large:
+        monkeypatch.setattr(writable_layer, "MAX_ARCHIVE_BYTES", 512)
 
     assert project.restore(changes) == ""
 
-    assert [undo_risks(*it) for it in changes] == [()]
-    assert docker("run", "--rm", written, "sh", "-c", "read it </photo; echo $it") == "upload"
-    assert not docker("images", "--quiet", clean)
+    assert runs_only(project, "1.0")
+    assert docker("volume", "ls", "--quiet") == volumes
+    copy = docker("create", "--label=com.docker.compose.project=", written, "x")
+    exported = subprocess.check_output(("docker", "export", copy))
+    docker("rm", copy)
+    with tarfile.open(fileobj=io.BytesIO(exported)) as files:
+        assert files.extractfile("photo").read() == b"upload\n"
+    is_committed = is_large or "overlay2" not in docker("info", "--format={{.Driver}}")
+    assert {"diff", "commit"} & {*commands} == ({"commit"} if is_committed else set())
+    assert bool(docker("images", "--quiet", clean)) == is_committed
+
+
+@pytest.mark.parametrize("tag", ["1.0", "1.1"])
+@pytest.mark.parametrize("step", ["save_files", "_has_started"])
+def test_a_deployment_during_the_undo_succeeds_and_stops_it(project, monkeypatch, step, tag):
+    changes, original = bad_release(project), getattr(recreate, step)
+
+    async def deploy_meanwhile(*arguments):
+        result = await original(*arguments)
+        deploy(project, tag)
+        return result
+
+    monkeypatch.setattr(recreate, step, deploy_meanwhile)
+
+    assert "somebody deployed" in project.restore(changes)
+    assert runs_only(project, tag)
+
+
+def test_a_container_whose_files_cannot_be_saved_runs_again(project, monkeypatch):
+    monkeypatch.setattr(recreate, "save_files", lambda *_: asyncio.sleep(0, "no space left"))
+
+    assert "could not be saved: no space left" in project.restore(bad_release(project))
+    assert runs_only(project, "1.1")
+
+
+def test_an_interrupted_undo_leaves_no_stopped_or_temporary_container(project, monkeypatch):
+    create = recreate.create_container
+
+    async def interrupt(*arguments):
+        await create(*arguments)
+        raise asyncio.CancelledError
+
+    monkeypatch.setattr(recreate, "create_container", interrupt)
+
+    with pytest.raises(asyncio.CancelledError):
+        project.restore(bad_release(project))
+    wait_until(lambda: runs_only(project, "1.1"))
+
+
+def test_labels_and_networks_return_and_their_lines_are_named(project):
+    file = project.folder / "compose.yaml"
+    file.write_text(PROJECT.replace("deploy: {replicas: 2}", "labels: [port=80]"))
+    deploy(project, "1.0")
+    good = project.read()
+    file.write_text(file.read_text().replace("=80", "=81").replace(", back: {}", "", 1))
+    deploy(project, "1.0")
+    (change,) = project.changes(good)
+
+    assert project.restore([change]) == ""
+
+    assert project.changes(good) == []
+    assert f"in {file}:6, {file}:8, or" in project.known[change.part.key].reminder
+
+
+def test_a_crashing_store_returns_under_latest_and_the_advised_command_makes_that_last(project):
+    (project.folder / "compose.yaml").write_text("""name: shop
+services:
+  web:
+    image: postgres:latest
+    command: [sh, -c, "read it </release; [ $$it = 15 ] && sleep 1000"]
+    restart: unless-stopped
+    stop_grace_period: 0s
+    volumes: ["files:/data"]
+    healthcheck: {test: [CMD, sleep, "0"]}
+  migrate: {image: "shop/web:1.0", depends_on: [web], stop_grace_period: 0s}
+volumes: {files: {}}
+""")
+    project.machine.make_image("postgres:latest", "15")
+    project.compose("up", "--detach")
+    good = project.read()
+    project.machine.make_image("postgres:latest", "18")
+    project.compose("up", "--detach")
+    (change,) = project.changes(good)
+    assert undo_risks(*change) == ("data-store-version",)
+
+    assert project.restore([change]) == ""
+
+    assert project.changes(good) == []
+    project.machine.run(*project.known[change.part.key].reminder.split("`")[1].split())
+    project.compose("up", "--detach")
+    assert project.changes(good) == []
 
 
 def test_a_second_undo_saves_the_plain_container_that_the_first_one_kept(plain):
@@ -318,6 +431,7 @@ def test_a_second_undo_saves_the_plain_container_that_the_first_one_kept(plain):
     good, copies = plain.read(), []
     for _ in range(2):
         run_web(plain, "shop/web:1.1")
+        plain.machine.run("docker", "exec", "web", "sh", "-c", "echo upload >/photo")
         copies.append(copy_name("web", plain.inspect("web", "{{.Id}}")))
         assert plain.restore(plain.changes(good)) == ""
 

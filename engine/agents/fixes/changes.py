@@ -14,6 +14,7 @@ from engine.changes.undo_risks import (
     ALARM_ONLY,
     DATA_STORE_VERSION,
     PATH_PERMISSIONS,
+    POSSIBLE_MIGRATION,
     REFUSED_REQUESTS,
     merged_risks,
 )
@@ -51,6 +52,9 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 MIGRATION_LEAD_MS = 900_000
 """A schema change this long before a release may belong to that release."""
+_IMAGE = "image"
+"""The name of the release of a service that runs in containers."""
+_SCHEMALESS_KINDS = frozenset({"redis"})
 _NEVER_REVERTED = frozenset({ChangeKind.PACKAGE, ChangeKind.CERTIFICATE})
 """A deployment with one of these is left to an operator, because half of it cannot be undone."""
 
@@ -142,6 +146,7 @@ class RevertRemedy(Remedy):
         return window.changes.is_current(action.service, now_ms) and (
             state.current != action.expected
             or not set(state.risks_of(action.restored)).issubset(action.risks)
+            or (action.restored in state.before_migration and not action.has_migration)
             or (has_passed and not is_shared)
         )
 
@@ -317,6 +322,8 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
     risks = merged_risks(
         (state.risks_of(restored), _data_risks(undone, view), *(it.undo_risks for it in undone))
     )
+    if DATA_STORE_VERSION not in risks and _may_hide_migration(undone, view):
+        risks = merged_risks((risks, (POSSIBLE_MIGRATION,)))
     if turns_clients_away(deployment, view.window, view.now_ms):
         risks = merged_risks((risks, (REFUSED_REQUESTS,)))
     if deployment.judgement.reason in (Reason.ALARM, Reason.NEARBY_FAILURE):
@@ -339,6 +346,22 @@ def _data_risks(undone: Sequence[ChangeObserved], view: IncidentView) -> tuple[s
     spec = view.machine.manifest.spec(undone[0].service)
     has_release = any(it.kind in (ChangeKind.RELEASE, ChangeKind.HELM) for it in undone)
     return (DATA_STORE_VERSION,) if has_release and spec is not None and spec.stateful else ()
+
+
+def _may_hide_migration(undone: Sequence[ChangeObserved], view: IncidentView) -> bool:
+    """Check whether a new image has run with a database whose schema is not compared.
+
+    Unlike a checkout, an image does not show whether it has new migration files.
+    """
+    if not any(it.kind is ChangeKind.RELEASE and it.object.name == _IMAGE for it in undone):
+        return False
+    manifest = view.machine.manifest
+    called = (manifest.spec(it.callee) for it in manifest.call if it.caller == undone[0].service)
+    databases = (
+        it.name for it in called if it and it.stateful and it.kind not in _SCHEMALESS_KINDS
+    )
+    states = map(view.window.changes.state, databases)
+    return any(it is None or ChangeKind.SCHEMA not in it.compared for it in states)
 
 
 def _may_undo(change: Digest, deployment: Suspicion, view: IncidentView) -> bool:

@@ -2,7 +2,7 @@
 
 import posixpath
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from engine.integrations.docker.spec import (
     ContainerSpec,
@@ -16,6 +16,7 @@ Volumes = Mapping[str, str]
 """The names of anonymous volumes, by their path in the container."""
 _NO_DATA = re.compile(r"^/(var/)?(run|cache|lock)(/|$)|/(__pycache__|\.cache)(/|$)|\.(pid|sock)$")
 _SCRATCH_VOLUME = re.compile(r"/(tmp|logs?|cache|run)(/|$)")
+_SYSTEM_MOUNT = re.compile(r"^/(etc|dev|proc|sys)(/|$)|\.(sock|conf|ini|toml|ya?ml|pem|crt|key)$")
 
 
 def anonymous_volumes(container: Json) -> Volumes:
@@ -45,6 +46,17 @@ def is_data_store(spec: ContainerSpec, image: Json) -> bool:
     names = (posixpath.basename(it).partition(":")[0] for it in (spec.image_name, *programs))
     has_data = any(not _SCRATCH_VOLUME.search(it) for it in declared_volumes(image))
     return has_data or any(kind_of(it)[1] for it in names)
+
+
+def has_data_mount(spec: ContainerSpec, anonymous: Iterable[str]) -> bool:
+    """Check whether a container can write to a mount that may hold data, given its anonymous volumes' paths."""
+    host = spec.definition.host
+    binds = (f"{it}:".split(":") for it in host.get("Binds", ()))
+    read_only = [it[1] for it in binds if "ro" in it[2].split(",")]
+    read_only += (it["Target"] for it in host.get("Mounts", ()) if it.get("ReadOnly"))
+    lasting = (path for path, (kind, _) in mounts_of(spec.definition).items() if kind != "tmpfs")
+    writable = {*lasting, *anonymous} - {it.rstrip("/") for it in read_only}
+    return any(not (_SCRATCH_VOLUME.search(it) or _SYSTEM_MOUNT.search(it)) for it in writable)
 
 
 def written_files(differences: str, container: Json) -> list[str]:

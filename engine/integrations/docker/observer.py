@@ -28,6 +28,7 @@ from engine.integrations.docker.source_lines import (
 from engine.integrations.docker.spec import IMAGE_NAME_LABEL, Json, name_of, spec_of
 from engine.integrations.docker.state import (
     PROJECT,
+    SERVICE,
     DockerContainer,
     matching_container_ids,
     unix_ms,
@@ -209,10 +210,11 @@ def _compared(
         return replace(part, changed_ms=0)  # Docker records no time for "docker update".
     if PROJECT not in container.labels:
         return part
+    service = container.labels.get(SERVICE, "")
     if IMAGE_NAME_LABEL in container.labels:
-        sentence = f"{reminder(before, part, files)}."
+        sentence = f"{reminder(before, part, files, service)}."
         return replace(part, details=sentence, reminder=sentence)
-    positions = lines_setting(part, before, files)
+    positions = lines_setting(part, before, files, service)
     return replace(part, details=f"Set in {', '.join(positions)}." if positions else "")
 
 

@@ -8,10 +8,11 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.changes.observer import ContentFormat, Part
-from engine.changes.undo_risks import DATA_STORE_VERSION, MOUNTS
+from engine.changes.undo_risks import DATA_STORE_VERSION, MOUNTS, POSSIBLE_MIGRATION
 from engine.core.types import ChangeKind
 from engine.integrations.docker.container_data import (
     Volumes,
+    has_data_mount,
     is_data_store,
 )
 from engine.integrations.docker.spec import (
@@ -60,7 +61,7 @@ def parts_of(
             version=version,
             author=author or "",
             restore={RESTORE_KEY: IMAGE, "id": spec.image_id, "name": spec.image_name},
-            fingerprints={DATA_STORE_VERSION: spec.image_id} if is_data_store(spec, image) else {},
+            fingerprints=_image_fingerprints(spec, image, volumes or {}),
         ),
         Part(
             service=service,
@@ -83,6 +84,15 @@ def parts_of(
             fingerprints={MOUNTS: _json(mounts)} if (mounts := mounts_of(definition)) else {},
         ),
     )
+
+
+def _image_fingerprints(
+    spec: ContainerSpec, image: Json, volumes: Mapping[str, Volumes]
+) -> dict[str, str]:
+    if is_data_store(spec, image):
+        return {DATA_STORE_VERSION: spec.image_id}
+    anonymous = (path for it in volumes.values() for path in it)
+    return {POSSIBLE_MIGRATION: spec.image_id} if has_data_mount(spec, anonymous) else {}
 
 
 def with_parts(spec: ContainerSpec, parts: Iterable[Part]) -> ContainerSpec:

@@ -19,14 +19,14 @@ from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.container_data import (
     Volumes,
     declared_volumes,
-    written_files,
 )
 from engine.integrations.docker.creation import Creation, creation
-from engine.integrations.docker.images import copy_name, inspect_image
+from engine.integrations.docker.images import inspect_image
 from engine.integrations.docker.read import (
     containers_of,
     inspect_containers,
     inspect_in_full,
+    list_containers,
     running_containers,
 )
 from engine.integrations.docker.replicas import current
@@ -45,12 +45,14 @@ from engine.integrations.docker.spec import (
     spec_of,
 )
 from engine.integrations.docker.state import (
-    ID_DIGITS,
     PROJECT,
     REPLACED_SUFFIX,
     DockerContainer,
+    matching_container_ids,
     sharing_network,
 )
+from engine.integrations.docker.swap import swap
+from engine.integrations.docker.writable_layer import COPY_TIMEOUT_S, list_files, save_files
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.observed_state import StateUnavailableError
@@ -58,25 +60,11 @@ from engine.platforms.tools import ActionRefusedError
 
 SWAP_TIMEOUT_S = 60.0
 """Time to replace one container, in addition to its stop timeout."""
-COPY_TIMEOUT_S = 120.0
-"""Time to save the files that one container wrote."""
 MAX_READY_WAIT_S = 45.0
 """The total time for which old replicas keep serving while new ones start."""
 START_S = 3.0
 """The time that a container without a health check gets to start."""
 _SWARM_TASK = "com.docker.swarm.task.id"
-_SWAP = """
-old=$1 new=$2 name=$3 aside=$4 copy=$5
-if docker stop "$old" && docker rename "$old" "$aside" && docker rename "$new" "$name" && docker start "$new"; then
-  docker update --restart=no "$old"
-  [ -z "$copy" ] || { docker diff "$old" && docker commit "$old" "$copy" && docker rm "$old"; } || exit 3
-else
-  docker rm --force "$new"; docker rename "$old" "$name"; docker start "$old"; exit 1
-fi
-"""
-"""One process does the whole swap, so that a crash of the actuator leaves no replica stopped."""
-_NOT_SAVED = 3
-"""The exit code of a swap that started the new container, but kept the old one for lack of a copy."""
 
 
 class Replica(NamedTuple):
@@ -87,6 +75,9 @@ class Replica(NamedTuple):
     spec: ContainerSpec
     returning_volumes: Volumes = MappingProxyType({})
     """The anonymous volumes of an earlier container, which the replacement mounts again."""
+    binding: Docker | Compose | None = None
+    known_ids: frozenset[str] = frozenset()
+    """All containers that the service had when this one was read. Any other is a new deployment."""
 
 
 async def replicas_of(binding: Docker | Compose) -> list[Replica]:
@@ -96,14 +87,19 @@ async def replicas_of(binding: Docker | Compose) -> list[Replica]:
         ActionRefusedError: The service has no containers, or a deployment is in progress.
         StateUnavailableError: Docker does not respond.
     """
-    containers = current(await containers_of(binding), time.time_ns() // 1_000_000)
+    existing = await containers_of(binding)
+    containers = current(existing, time.time_ns() // 1_000_000)
     if any(it.is_held_back for it in containers):
         raise ActionRefusedError(ActionHold.DEPLOYMENT)
     images = {it: await inspect_image(it) for it in {it.image for it in containers}}
     found = await inspect_in_full(it.id for it in containers)
     if len(found) < len(containers):
         raise ActionRefusedError(ActionHold.DEPLOYMENT)
-    return [Replica(it, full, spec_of(full, images[it.image] or {})) for it, full in found]
+    ids = frozenset(it.id for it in existing)
+    return [
+        Replica(it, full, spec_of(full, images[it.image] or {}), binding=binding, known_ids=ids)
+        for it, full in found
+    ]
 
 
 async def check_replaceable(replicas: Sequence[Replica], wanted: ContainerSpec) -> None:
@@ -158,8 +154,8 @@ async def _check_copied_files(replica: Replica) -> None:
         return
     files = await asyncio.to_thread(project_files, labels, FileReader())
     if not may_copy_files(files):
-        return  # "docker diff" reads the container's whole file system.
-    differences = await tools.tool_stdout(("docker", "diff", replica.container.id), SWAP_TIMEOUT_S)
+        return
+    differences = await list_files(replica.inspected)
     mounted = [it["Destination"] for it in replica.inspected.get("Mounts") or ()]
     if copied := copied_files(differences, mounted, files):
         why = f"a new container would lack {copied[0]}, which Compose copied into the current one"
@@ -187,36 +183,27 @@ async def replace_containers(
     """Replace each replica by a container of ``wanted``. Return why that failed, or an empty string.
 
     Failing replicas are replaced first. If a new container cannot be started, its predecessor is
-    started again and the remaining replicas stay as they are.
+    started again and the remaining replicas stay as they are. They also stay if somebody deploys.
 
     Raises:
         ActionRefusedError: The container that an earlier undo kept cannot be saved.
         StateUnavailableError: Docker does not respond.
     """
-    named = await inspect_image(wanted.image_name)
-    is_named = named is not None and named["Id"] == wanted.image_id
-    image = wanted.image_name if is_named else wanted.image_id
     waiting = sorted(replicas, key=lambda it: (it.container.is_serving, it.container.name))
     deadline = time.monotonic() + MAX_READY_WAIT_S
     for replica in waiting:
         if PROJECT not in replica.container.labels:
-            await _retire_kept_container(name_of(replica.inspected))
+            await _retire_kept_container(name_of(replica.inspected), context.folder)
+    known = {each for it in replicas for each in (it.container.id, *it.known_ids)}
     context.begin()
     while waiting:
-        replica = waiting.pop(0)
-        name = name_of(replica.inspected)
-        requests = creation(
-            replica.inspected, replica.spec, wanted, image, replica.returning_volumes
-        )
-        # Compose uses the same form of temporary name.
-        created = await create_container(f"{replica.container.id[-ID_DIGITS:]}_{name}", requests)
-        if created.message:
-            return f"{name} was not replaced: {created.message}"
-        if failure := await _swap(replica, created.id, context):
+        step = _Replacement(waiting.pop(0), wanted, known, context)
+        if failure := await step.run():
             return failure
+        known.add(step.new_id)
         is_next_serving = bool(waiting) and waiting[0].container.is_serving
-        if is_next_serving and not await _has_started(created.id, deadline):
-            return f"the new {name} exited, so the other replicas were kept"
+        if is_next_serving and not await _has_started(step.new_id, deadline):
+            return f"the new {step.name} exited, so the other replicas were kept"
     return ""
 
 
@@ -236,35 +223,81 @@ async def create_container(name: str, requests: Creation) -> api.ApiResponse:
     return created
 
 
-async def _swap(replica: Replica, new: str, context: ActionContext) -> str:
-    """Stop a replica and start the container ``new`` under its name.
+class _Replacement:
+    """The replacement of one container.
 
-    The files of the old container may exist nowhere else. A plain container is therefore kept.
-    Compose would count a kept container as a replica, so its container is saved as an image.
+    During the slow steps, stopping and saving, the container keeps its name and has no successor.
+    A ``docker compose up`` in that time therefore works as usual.
     """
-    old, name = replica.container, name_of(replica.inspected)
-    copy = copy_name(name, old.id) if PROJECT in old.labels else ""
-    aside = f"{old.id[:ID_DIGITS]}_{name}" if copy else f"{name}{REPLACED_SUFFIX}"
-    argv = ("sh", "-c", _SWAP, "sh", old.id, new, name, aside, copy)
-    timeout_s = SWAP_TIMEOUT_S + COPY_TIMEOUT_S + max(0, old.config.stop_timeout or 0)
-    result = await tools.run(argv, timeout_s, context.begun)
-    if result.code == _NOT_SAVED:
-        return f"{name} was replaced, but its files could not be saved, so {aside} was kept: {result.why}"
-    if result.code:
-        return f"{name} was not replaced: {result.why}"
-    if copy and not written_files(result.output, replica.inspected):
-        await tools.run(("docker", "rmi", "--no-prune", copy), SWAP_TIMEOUT_S)
-    return ""
+
+    def __init__(
+        self, replica: Replica, wanted: ContainerSpec, known: set[str], context: ActionContext
+    ) -> None:
+        self._replica, self._old = replica, replica.container
+        self._wanted, self._known, self._context = wanted, known, context
+        self._stop_s = SWAP_TIMEOUT_S + max(0, self._old.config.stop_timeout or 0)
+        self.name, self.new_id = name_of(replica.inspected), ""
+
+    async def run(self) -> str:
+        """Replace the container. Return why that failed, or an empty string."""
+        deployed = f"somebody deployed {self.name} meanwhile, so the undo stopped"
+        present = await self._containers()
+        if self._old.id not in present or present.keys() - self._known:
+            return deployed
+        timeout_s = self._stop_s + 3 * (COPY_TIMEOUT_S + SWAP_TIMEOUT_S)
+        try:
+            failure = await swap(self._old, self.name, self._prepare, timeout_s, self._context)
+        except ActionRefusedError as error:
+            return f"{self.name} was not replaced: {error}"
+        return failure if self.new_id else deployed
+
+    async def _prepare(self, temporary_name: str) -> str:
+        """Stop and save the container, and return the ID of its successor, or "" after a deployment."""
+        replica, wanted = self._replica, self._wanted
+        why = (await tools.run(("docker", "stop", self._old.id), self._stop_s)).why
+        if why and await inspect_containers((self._old.id,)):
+            raise ActionRefusedError(why)
+        if not why and PROJECT in self._old.labels:
+            why = await save_files(replica.inspected, self.name, self._context.folder)
+        is_named = (await inspect_image(wanted.image_name) or {}).get("Id") == wanted.image_id
+        if await self._yield_to_deployment():
+            return ""
+        if why:
+            raise ActionRefusedError(f"its files could not be saved: {why}")
+        image = wanted.image_name if is_named else wanted.image_id
+        requests = creation(
+            replica.inspected, replica.spec, wanted, image, replica.returning_volumes
+        )
+        created = await create_container(temporary_name, requests)
+        if created.message:
+            raise ActionRefusedError(created.message)
+        self.new_id = created.id
+        return created.id
+
+    async def _yield_to_deployment(self) -> bool:
+        """Check whether somebody has deployed. Start the stopped container unless they replace it."""
+        present = await self._containers()
+        old = present.get(self._old.id)
+        if old is None or old.alive or old.state.restarting or old.state.status == "removing":
+            return True
+        added = [present[it].name for it in present.keys() - self._known]
+        if added and not any(it.endswith(f"_{self.name}") for it in added):
+            await tools.run(("docker", "start", old.id), SWAP_TIMEOUT_S)
+        return bool(added)
+
+    async def _containers(self) -> dict[str, DockerContainer]:
+        binding, ids = self._replica.binding, [self._old.id]
+        if binding is not None:
+            ids += matching_container_ids(await list_containers(), binding)
+        return {it.id: it for it in await inspect_containers(ids)}
 
 
-async def _retire_kept_container(name: str) -> None:
+async def _retire_kept_container(name: str, folder: Path) -> None:
     """Save and remove the plain container that the previous undo kept, if there is one."""
     kept = f"{name}{REPLACED_SUFFIX}"
-    found = await tools.run(("docker", "container", "inspect", "--format={{.Id}}", kept), 10.0)
-    if found.code:
-        return
-    for command in (("commit", kept, copy_name(name, found.output)), ("rm", kept)):
-        if why := (await tools.run(("docker", *command), COPY_TIMEOUT_S)).why:
+    for container, inspected in await inspect_in_full((kept,)):
+        why = await save_files(inspected, name, folder)
+        if why := why or (await tools.run(("docker", "rm", container.id), SWAP_TIMEOUT_S)).why:
             raise ActionRefusedError(f"{kept} could not be saved and removed: {why}")
 
 

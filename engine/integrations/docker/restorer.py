@@ -81,7 +81,9 @@ class ContainerRestorer(Restorer):
             labels = undo.newest.container.labels
             files = await asyncio.to_thread(project_files, labels, FileReader())
             steps += (
-                reminder(it.current, it.saved, files) for it in own if it.current and it.saved
+                reminder(it.current, it.saved, files, undo.binding.service)
+                for it in own
+                if it.current and it.saved
             )
         return tuple(steps)
 

@@ -12,6 +12,7 @@ from engine.integrations.docker.pins import (
     ENV_FILE_LABEL,
     WORKING_DIR_LABEL,
 )
+from engine.integrations.docker.state import ID_DIGITS
 
 MAX_FILES, MAX_LINES, MAX_VALUES = 16, 3, 16
 MAX_LINE_CHARS = 2_000
@@ -24,6 +25,9 @@ _COPIED_SECTIONS = re.compile(r"^(?:secrets|configs):.*(?:\n(?:[ \t#].*)?$)*", r
 _INLINE_SOURCE = re.compile(r"\b(?:environment|content):")
 _KEY = re.compile(r"(?<![\w.-])([\w.-]+):")
 _TARGET = re.compile(r"""\btarget:\s*["']?(/[^\s"',}]+)""")
+_BLOCK_KEY = re.compile(r"""( *)["']?([\w.-]+)["']?:(?!\S)""")
+_LABEL, _NETWORK = "Labels.", "Network"
+"""How the lines of a container's definition start for these two kinds of setting."""
 
 _Line = tuple[str, str]
 """A position such as ``/srv/shop/.env:1``, and the text at that position."""
@@ -48,16 +52,17 @@ def project_files(labels: Mapping[str, str], reader: FileReader) -> dict[str, st
     return texts
 
 
-def lines_setting(part: Part, other: Part, files: Mapping[str, str]) -> list[str]:
-    """Return the positions of the lines that give ``part`` the values that ``other`` lacks."""
-    lines = [
-        (f"{path}:{number}", line[:MAX_LINE_CHARS])
-        for path, text in files.items()
-        for number, line in enumerate(text.splitlines(), 1)
-        if not line.lstrip().startswith("#")
-    ]
-    before = other.content.decode().splitlines()
-    new = [it for it in part.content.decode().splitlines() if it not in before][:MAX_VALUES]
+def lines_setting(
+    part: Part, other: Part, files: Mapping[str, str], service: str = ""
+) -> list[str]:
+    """Return the positions of the lines that give ``part`` the values that ``other`` lacks.
+
+    With the Compose name of the ``service``, other services' lines are left out, and a removed
+    setting has the position of the section that lacks it.
+    """
+    lines, sections = _service_lines(files, service)
+    now, before = (it.content.decode().splitlines() for it in (part, other))
+    new = [it for it in now if it not in before][:MAX_VALUES]
     if part.restore[RESTORE_KEY] == IMAGE:
         name = part.restore["name"]
         tag = name.rpartition("/")[2].partition(":")[2] or name
@@ -65,17 +70,73 @@ def lines_setting(part: Part, other: Part, files: Mapping[str, str]) -> list[str
     elif part.restore[RESTORE_KEY] == VARIABLES:
         pairs = (it.partition("=") for it in new)
         found = [at for name, _, value in pairs for at in _assigning(name, value, lines)]
+        if _removed(before, now, "="):
+            found += _section(sections, "environment", "env_file")
     else:
-        words = {it for line in new for it in _WORD.findall(line.partition(": ")[2])}
-        words -= set(_WORD.findall(other.content.decode()))
-        found = [at for it in sorted(words)[:MAX_VALUES] if len(it) > 2 for at in _containing(it, lines)]  # fmt: skip
-    return list(dict.fromkeys(found))[:MAX_LINES]
+        found = _definition_lines(new, before, lines)
+        removed = _removed(before, now, ": ")
+        if any(it.startswith(_LABEL) for it in removed):
+            found += _section(sections, "labels")
+        if any(it.startswith(_NETWORK) for it in (*removed, *new)):
+            found += _section(sections, "networks", "network_mode")
+    return list(dict.fromkeys(found or _section(sections)))[:MAX_LINES]
 
 
-def reminder(replaced: Part, restored: Part, files: Mapping[str, str]) -> str:
-    """Return the sentence that tells the operator what to correct after an undo. It has no values."""
-    where = ", ".join(lines_setting(replaced, restored, files)) or "the Compose files"
-    return f"Correct the {replaced.name} in {where}, or the next `docker compose up` brings the change back"
+def _service_lines(files: Mapping[str, str], service: str) -> tuple[list[_Line], dict[str, str]]:
+    """Return the lines outside other services, and the position of each key of ``service``.
+
+    The empty key has the position of the service itself.
+    """
+    lines, sections = list[_Line](), dict[str, str]()
+    for path, text in files.items():
+        parents: dict[int, str] = {}
+        for number, line in enumerate(text.splitlines(), 1):
+            if key := _BLOCK_KEY.match(line[:MAX_LINE_CHARS]):
+                outer = [it for it in parents.items() if it[0] < len(key[1])]
+                parents = dict([*outer[:3], (len(key[1]), key[2])])
+            top, name, section, *_ = *parents.values(), "", "", ""
+            is_service = bool(service) and top == "services"
+            if line.lstrip().startswith("#") or (is_service and name not in {service, ""}):
+                continue
+            lines.append((f"{path}:{number}", line[:MAX_LINE_CHARS]))
+            if is_service and name:
+                sections.setdefault(section, lines[-1][0])
+    return lines, sections
+
+
+def _section(sections: Mapping[str, str], *keys: str) -> list[str]:
+    return [sections[it] for it in (*keys, "") if it in sections][:1]
+
+
+def _removed(before: Sequence[str], now: Sequence[str], separator: str) -> set[str]:
+    return {it.partition(separator)[0] for it in before} - {
+        it.partition(separator)[0] for it in now
+    }
+
+
+def _definition_lines(
+    new: Sequence[str], before: Sequence[str], lines: Sequence[_Line]
+) -> list[str]:
+    """Return the positions of new settings. A label is found by its name, and any other by its value."""
+    found, words = list[str](), set[str]()
+    for key, _, value in (it.partition(": ") for it in new if not it.startswith(_NETWORK)):
+        label = key.removeprefix(_LABEL)
+        if label != key and (named := [*_containing(label, lines)]):
+            found += (*_assigning(label, value, lines), *named)
+        else:
+            words.update(it for it in _WORD.findall(value) if len(it) > 2)
+    words -= set(_WORD.findall(" ".join(before)))
+    return found + [at for it in sorted(words)[:MAX_VALUES] for at in _containing(it, lines)]
+
+
+def reminder(replaced: Part, restored: Part, files: Mapping[str, str], service: str = "") -> str:
+    """Return the sentence that tells the operator how to make an undo last. It has no secrets."""
+    saved, otherwise = restored.restore, "or the next `docker compose up` brings the change back"
+    if saved[RESTORE_KEY] == IMAGE and saved["name"] == replaced.restore["name"]:
+        image = saved["id"].removeprefix("sha256:")[:ID_DIGITS]
+        return f"Run `docker tag {image} {saved['name']}` and do not pull or build that tag yet, {otherwise}"
+    where = ", ".join(lines_setting(replaced, restored, files, service)) or "the Compose files"
+    return f"Correct the {replaced.name} in {where}, {otherwise}"
 
 
 def may_copy_files(files: Mapping[str, str]) -> bool:

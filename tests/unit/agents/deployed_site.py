@@ -106,6 +106,9 @@ class DeployedSite(Site):
 
     earlier_secrets: tuple[EarlierSecrets, ...] = ()
     undo_risks: tuple[str, ...] = ()
+    part_name = ""
+    compared: tuple[ChangeKind, ...] = ()
+    before_migration: tuple[Digest, ...] = ()
 
     def change(
         self,
@@ -125,7 +128,7 @@ class DeployedSite(Site):
         record = ChangeObserved(
             service,
             kind,
-            ObjectRef("part", kind.value),
+            ObjectRef("part", self.part_name or kind.value),
             old,
             states[-1],
             self.now_ms,
@@ -245,6 +248,8 @@ class DeployedSite(Site):
                     service=name,
                     current=it[-1],
                     restorable=tuple(it),
+                    compared=self.compared,
+                    before_migration=self.before_migration,
                     earlier_secrets=self.earlier_secrets,
                     risks=(StateRisks(it[0], self.undo_risks),),
                 )

@@ -458,6 +458,27 @@ def test_an_earlier_release_of_a_data_store_needs_approval() -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("compared", "risks"), [((), ("possible-migration",)), ((ChangeKind.SCHEMA,), ())]
+)
+def test_an_earlier_image_needs_approval_unless_the_schema_is_known_to_be_the_same(compared, risks):
+    site = DeployedSite()
+    site.part_name, site.compared = "image", compared
+    site.deploy(breaks_one_page)
+    site.run_until(lambda: undos(site), 70)
+    assert [it.risks for it in undos(site)] == [risks]
+
+
+def test_a_waiting_undo_is_planned_again_when_a_migration_is_found() -> None:
+    site = DeployedSite()
+    site.undo_risks = ("possible-migration",)
+    site.deploy(breaks_one_page)
+    site.run_until(lambda: undos(site), 70)
+    site.run(5)
+    site.before_migration = (site.states[WEB][0],)
+    site.run_until(lambda: any(it.has_migration for it in undos(site)), 60)
+
+
 def test_format_4_judges_a_risky_change_but_leaves_its_undo_to_people() -> None:
     site = DeployedSite(catalogue=[it for it in RELEASED if it.fold == 4][-1])
     site.undo_risks = ("lockfiles",)

@@ -4,13 +4,16 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
+from engine.changes.diffs import masked_diff
 from engine.changes.read.files import FileReader
+from engine.changes.undo_risks import undo_risks
 from engine.integrations.docker.config_rules import BindMount, bind_mounts
 from engine.integrations.docker.mounted_files import MountedFiles
 from engine.integrations.docker.parts import parts_of
 from engine.integrations.docker.source_lines import lines_setting
 from engine.integrations.docker.spec import ContainerSpec, Definition
 from engine.integrations.docker.validators import validation_command
+from engine.telemetry.log_redaction import redact_configuration
 
 
 @pytest.mark.parametrize(
@@ -97,3 +100,39 @@ def test_a_value_is_traced_through_an_interpolated_variable() -> None:
     files = {"compose.yaml": "  URL: pg://${HOST}/x\n", ".env": "OTHER=wrong\nHOST=wrong\n"}
 
     assert lines_setting(bad[1], good[1], files) == [".env:2"]
+
+
+@pytest.mark.parametrize(
+    ("labels", "networks", "line"),
+    [({"a.port": "81"}, "proxy", 8), ({}, "proxy", 7), ({"a.port": "80"}, "default", 5)],
+)
+def test_a_label_or_network_is_found_in_its_own_service(labels, networks, line):
+    text = "services:\n  db:\n    networks: [default]\n    labels: [a.port=81]\n  web:\n    image: x\n    labels:\n    - a.port=81\n"
+    bad, good = (
+        parts_of("web", ContainerSpec("1", "x", (), Definition({"Labels": own}, {}, {it: {}})), {})[
+            2
+        ]
+        for own, it in ((labels, networks), ({"a.port": "80"}, "proxy"))
+    )
+
+    assert lines_setting(bad, good, {"c.yaml": text}, "web") == [f"c.yaml:{line}"]
+
+
+def two_images(*binds: str):
+    ids = (f"sha256:{it * 4}" for it in ("3f9a1c07be52d846", "c81e728d9d4c2f63"))
+    definition = Definition(host={"Binds": binds})
+    return [parts_of("web", ContainerSpec(it, "shop", (), definition), {})[0] for it in ids]
+
+
+def test_a_diff_shows_the_ids_of_the_images() -> None:
+    diff = masked_diff(*two_images(), redact_configuration)
+
+    assert "-ID: sha256:3f9a1c07be52\n+ID: sha256:c81e728d9d4c\n" in diff
+
+
+def test_only_a_writable_data_mount_may_have_been_migrated() -> None:
+    harmless = ("seed:/seed:z,ro", "/a:/etc/app", "logs:/var/log/app", "/s:/var/run/docker.sock")
+
+    assert undo_risks(*two_images(*harmless)) == ()
+    for bind in ("data:/data:rw", "/srv/db:/app/db"):
+        assert undo_risks(*two_images(*harmless, bind)) == ("possible-migration",)
