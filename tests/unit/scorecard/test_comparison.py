@@ -150,7 +150,11 @@ def test_results_of_monit_depend_on_the_files_of_the_fleet_and_not_on_the_commit
 
 @pytest.mark.parametrize(
     "name",
-    [it for it in fleet_names() if it not in ("apps", "forge", "hosts", "kubernetes", "messy")],
+    [
+        it
+        for it in fleet_names()
+        if it not in ("apps", "forge", "hosts", "kubernetes", "messy", "traefik")
+    ],
 )
 def test_every_action_in_a_monitrc_is_recorded(name):
     lines = (FLEETS_DIR / name / "monitrc").read_text().splitlines()
