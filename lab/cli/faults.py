@@ -23,6 +23,7 @@ from engine.core.io.files import replace_file
 from engine.core.process.parent_watch import die_with_parent_hook
 from lab.cli.scorecard import CACHE_VARIABLE
 from lab.faults.live_scoring import LiveScore, describe_live, live_totals, score_live
+from lab.faults.planning import DOCKER_FLEETS
 from lab.faults.scoring import (
     Attempt,
     Baseline,
@@ -36,8 +37,8 @@ from lab.faults.scoring import (
 from lab.scorecard.fleets import CHECKOUT, Fleet, load_fleet
 from lab.scorecard.installed_product import ON_HOST
 
-FLEETS = ("apps", "go", "messy", "node", "vps")
-"""The reference fleets that have one server with systemd."""
+FLEETS = ("apps", "go", "messy", "node", "vps", *DOCKER_FLEETS)
+"""The reference fleets that have one server with systemd or Docker."""
 MAX_STARTS = 5
 """A fleet that does not recover from a fault is started afresh, up to this many starts in all."""
 
@@ -131,6 +132,10 @@ def run(args: argparse.Namespace) -> int:
     recordings: Path | None = getattr(args, "recordings", None)
     if recordings and (args.live or not recordings.is_dir()):
         raise CommandError("--recordings needs an existing directory, and no --live.", exit_code=2)
+    if args.live and args.fleet in DOCKER_FLEETS:
+        raise CommandError(
+            f"--live needs systemd, which {args.fleet} lacks. Omit --live.", exit_code=2
+        )
     if os.geteuid() != 0:
         raise CommandError("The fleets need root to create namespaces. Use sudo.", exit_code=2)
     fleet = load_fleet(args.fleet)

@@ -3,15 +3,37 @@
 import random
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Literal
 
 import msgspec
 
 from lab.faults.usage import Usage, listener_of, port_of
 
-Action = Literal["remove", "corrupt", "forbid", "block", "hang", "move", "occupy"]
+Action = Literal[
+    "remove",
+    "corrupt",
+    "forbid",
+    "block",
+    "hang",
+    "move",
+    "occupy",
+    "variable",
+    "label",
+    "command",
+    "user",
+    "healthcheck",
+    "read-only",
+    "mount",
+    "publish",
+    "leave",
+    "disconnect",
+    "duplicate",
+    "owner",
+    "mode",
+]
 
+DOCKER_FLEETS = ("compose", "traefik")
 SYSTEM_FILES = re.compile(
     r"/(proc|sys|dev|tmp|run|var/tmp)/"
     r"|/usr/(s?bin|lib/(x86_64-linux-gnu|aarch64-linux-gnu|locale|systemd|python3\.\d+))/"
@@ -23,10 +45,10 @@ SYSTEM_FILES = re.compile(
 
 
 class Fault(msgspec.Struct, frozen=True, order=True):
-    """One way to break one file or address. The target is the ground truth."""
+    """One way to break one file, address or Compose service. The target is the ground truth."""
 
     action: Action
-    kind: Literal["path", "address"]
+    kind: Literal["path", "address", "container"]
     target: str
     unit: str
     """The unit that opens the file or listens at the address. Empty for another host's address."""
@@ -34,6 +56,8 @@ class Fault(msgspec.Struct, frozen=True, order=True):
     """Other names of the target, such as a symbolic link."""
     needs_restart: bool = False
     """Whether the unit opens the file only when it starts."""
+    patterns: tuple[str, ...] = ()
+    """For a container, the regular expressions of which one must match to name the changed thing."""
 
     @property
     def label(self) -> str:
@@ -42,15 +66,19 @@ class Fault(msgspec.Struct, frozen=True, order=True):
 
 
 def plan_faults(usage: Usage, seed: int) -> list[Fault]:
-    """Return every possible fault once, in an order that depends only on the arguments.
+    """Return every possible fault once, in an order that depends only on the arguments."""
+    return draw_faults({*_file_faults(usage), *_address_faults(usage)}, seed)
+
+
+def draw_faults(faults: Iterable[Fault], seed: int) -> list[Fault]:
+    """Return faults in the order that the seed selects.
 
     Each draw picks an action, then a unit, then a top-level directory, then a target. Without these
     steps, the thousands of source files of one application would crowd out everything else.
     """
     rng = random.Random(seed)
-    remaining = sorted({*_file_faults(usage), *_address_faults(usage)})
     groups: dict[tuple[str, str, str], list[Fault]] = defaultdict(list)
-    for fault in remaining:
+    for fault in sorted(faults):
         area = fault.target.split("/")[1] if fault.kind == "path" else ""
         groups[fault.action, fault.unit, area].append(fault)
     plan: dict[str, Fault] = {}

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Collection, Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from itertools import islice
@@ -19,8 +20,10 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from lab.faults.container_planning import ContainerChange, plan_changes
+from lab.faults.docker_host import DockerHost
 from lab.faults.live import monitor
-from lab.faults.planning import Fault, plan_faults, touched_units
+from lab.faults.planning import DOCKER_FLEETS, Fault, plan_faults, touched_units
 from lab.faults.scoring import Attempt, Baseline, Inspection, RepairRun, printed_repairs
 from lab.faults.server import NotApplicable, NotInFleet, Server
 from lab.faults.usage import Connection, FileUse, Usage
@@ -41,18 +44,67 @@ REPAIR_S = 70.0
 INSPECT_TIMEOUT_S = 180.0
 TIMED_OUT = 124
 POLL_S = 0.25
+DOCKER_POLL_S = 1.0
+CONTAINER_START_S = 45.0
+"""The longest wait for a container that neither exits, nor listens, nor gets a health status."""
+RECOVERY_ROUNDS = 3
 
 
 class FleetUnhealthy(Exception):
     """Visits fail although no fault is active."""
 
 
-class Player:
-    """Runs generated faults on the fleet in which this process runs."""
+class _BasePlayer(ABC):
+    """The visits and inspections, which are the same on every fleet."""
+
+    def __init__(self, fleet: Fleet, *, records: bool) -> None:
+        self._fleet = fleet
+        self._records = records
+
+    @abstractmethod
+    def _crashed(self) -> set[str]:
+        """Return the services that have failed."""
+
+    def _inspected(self, attempt: Attempt) -> Attempt:
+        """Add an inspection to an attempt, if one of its failed visits still fails afterwards."""
+        if not attempt.failed_visits:
+            return attempt
+        down = {*attempt.down_units, *self._crashed()}
+        inspection = inspect(records=self._records)
+        attempt = replace(attempt, down_units=tuple(sorted(down | self._crashed())))
+        # Only a visit that has already failed may fail by the short timeout.
+        failed = self._visit(RECHECK_TIMEOUT_S)
+        lasts = any(it in attempt.failed_visits or failed[it] != "timeout" for it in failed)
+        return replace(attempt, inspection=inspection) if lasts else attempt
+
+    def _require_healthy(self, when: str) -> None:
+        if failed := self._failures(START_TIMEOUT_S):
+            raise FleetUnhealthy(f"Visits fail {when}: {failed}")
+
+    def _failures(self, wait_s: float, timeout_s: float = VISIT_TIMEOUT_S) -> dict[str, str]:
+        """Make every kind of visit until all succeed or ``wait_s`` is up, and return the failures."""
+        deadline = time.monotonic() + wait_s
+        while (failed := self._visit(timeout_s)) and time.monotonic() < deadline:
+            time.sleep(POLL_S)
+        return failed
+
+    def _visit(self, timeout_s: float) -> dict[str, str]:
+        """Make every kind of visit once, and return the failures."""
+        visitors = Visitors(self._fleet)
+        journeys = [it for it in self._fleet.visit if not it.is_placeholder]
+
+        async def visit_all() -> dict[str, str]:
+            visits = await asyncio.gather(*(visitors.visit(it, 1, timeout_s) for it in journeys))
+            return {it.journey: it.result for it in visits if it.failed}
+
+        return asyncio.run(visit_all())
+
+
+class Player(_BasePlayer):
+    """Runs generated faults on the systemd server on which this process runs."""
 
     def __init__(self, fleet: Fleet, server: Server, *, records: bool = False) -> None:
-        self._records = records
-        self._fleet = fleet
+        super().__init__(fleet, records=records)
         self._server = server
         self._units: list[str] = []
         """The units that listen on a socket."""
@@ -168,18 +220,6 @@ class Player:
         touched = tuple(sorted(touched_units(fault, usage)))
         return Attempt(fault, failed, tuple(sorted(down)), touched_units=touched)
 
-    def _inspected(self, attempt: Attempt) -> Attempt:
-        """Add an inspection to an attempt, if one of its failed visits still fails afterwards."""
-        if not attempt.failed_visits:
-            return attempt
-        down = {*attempt.down_units, *self._crashed()}
-        inspection = inspect(records=self._records)
-        attempt = replace(attempt, down_units=tuple(sorted(down | self._crashed())))
-        # Only a visit that has already failed may fail by the short timeout.
-        failed = self._visit(RECHECK_TIMEOUT_S)
-        lasts = any(it in attempt.failed_visits or failed[it] != "timeout" for it in failed)
-        return replace(attempt, inspection=inspection) if lasts else attempt
-
     def _repaired(self, attempt: Attempt) -> Attempt:
         """Run the printed repairs, and make every kind of visit before and after a restart."""
         printed = printed_repairs(attempt.inspection) if attempt.inspection else []
@@ -206,27 +246,83 @@ class Player:
         """Return the units that have failed, which excludes those that the product is restarting."""
         return self._running & self._server.services("failed", "auto-restart")
 
-    def _require_healthy(self, when: str) -> None:
-        if failed := self._failures(START_TIMEOUT_S):
-            raise FleetUnhealthy(f"Visits fail {when}: {failed}")
 
-    def _failures(self, wait_s: float, timeout_s: float = VISIT_TIMEOUT_S) -> dict[str, str]:
-        """Make every kind of visit until all succeed or ``wait_s`` is up, and return the failures."""
-        deadline = time.monotonic() + wait_s
-        while (failed := self._visit(timeout_s)) and time.monotonic() < deadline:
-            time.sleep(POLL_S)
-        return failed
+class ContainerPlayer(_BasePlayer):
+    """Runs generated faults on the Docker host on which this process runs.
 
-    def _visit(self, timeout_s: float) -> dict[str, str]:
-        """Make every kind of visit once, and return the failures."""
-        visitors = Visitors(self._fleet)
-        journeys = [it for it in self._fleet.visit if not it.is_placeholder]
+    Printed repairs are not run, because such a fleet shares the machine's root file system.
+    """
 
-        async def visit_all() -> dict[str, str]:
-            visits = await asyncio.gather(*(visitors.visit(it, 1, timeout_s) for it in journeys))
-            return {it.journey: it.result for it in visits if it.failed}
+    def __init__(self, fleet: Fleet, host: DockerHost, *, records: bool = False) -> None:
+        super().__init__(fleet, records=records)
+        self._host = host
 
-        return asyncio.run(visit_all())
+    def play(self, seed: int, count: int, tried: Collection[str]) -> None:
+        """Inject faults until ``count`` of them have failed visits, or the attempts are used up.
+
+        Raises:
+            FleetUnhealthy: the fleet did not start or did not recover.
+            HarnessError: a Docker command failed.
+        """
+        host = self._host
+        self._require_healthy("after the start")
+        self._await_health_checks()
+        _emit(Baseline(inspect(records=self._records)))
+        changes = plan_changes(list(host.services.values()), host.files(), seed)
+        plan = [it for it in changes if it.fault.label not in tried]
+        _write(f"learned {len(plan)} possible faults in {', '.join(sorted(host.services))}")
+        for change in plan[: count * MAX_ATTEMPTS_PER_FAULT]:
+            with host.discarding_logs():
+                with ExitStack() as undo:
+                    _emit(attempt := self._attempt(change, undo))
+                self._recover(change.fault)
+            if not (count := count - attempt.counts):
+                break
+        _emit(Baseline(inspect(records=self._records)))
+
+    def _attempt(self, change: ContainerChange, undo: ExitStack) -> Attempt:
+        host, fault = self._host, change.fault
+        try:
+            changed = host.inject(change, undo)
+        except NotApplicable as error:
+            _write(f"{fault.label}: {error}")
+            return Attempt(fault)
+        deadline = time.monotonic() + CONTAINER_START_S
+        while host.is_starting(changed) and time.monotonic() < deadline:
+            if not self._visit(RECHECK_TIMEOUT_S):
+                return Attempt(fault)
+            time.sleep(DOCKER_POLL_S)
+        # A proxy needs some seconds to notice a new container.
+        if not (failed := self._failures(SETTLE_S)):
+            return Attempt(fault)
+        unhealthy = host.unhealthy()
+        attempt = self._inspected(Attempt(fault, failed, touched_units=tuple(sorted(changed))))
+        unhealthy |= host.unhealthy()
+        return replace(
+            attempt, unhealthy_units=tuple(sorted(unhealthy)), unit_aliases=host.aliases()
+        )
+
+    def _recover(self, fault: Fault) -> None:
+        host, when = self._host, f"after undoing `{fault.label}`"
+        if self._failures(CONTAINER_START_S, RECHECK_TIMEOUT_S):
+            host.recreate(host.services)
+            self._require_healthy(when)
+        # Only a new container has no restart count.
+        host.recreate(host.crashed())
+        self._await_health_checks()
+        # Each broken connection in a pool fails one more request.
+        for _ in range(RECOVERY_ROUNDS):
+            self._require_healthy(when)
+
+    def _await_health_checks(self) -> None:
+        deadline = time.monotonic() + START_TIMEOUT_S
+        while waiting := self._host.unhealthy():
+            if time.monotonic() >= deadline:
+                raise FleetUnhealthy(f"The health check of {min(waiting)} fails without a fault")
+            time.sleep(DOCKER_POLL_S)
+
+    def _crashed(self) -> set[str]:
+        return self._host.crashed()
 
 
 def inspect(*, records: bool) -> Inspection:
@@ -269,11 +365,14 @@ def _write(line: str) -> None:
 def main() -> None:
     """Run the faults that the command line selects."""
     try:
-        server = Server()
         name, mode, seed, count, *tried = sys.argv[1:]
-        Player(load_fleet(name), server, records=mode == "record").play(
-            int(seed), int(count), tried, is_live=mode == "live"
-        )
+        fleet, records = load_fleet(name), mode == "record"
+        if name in DOCKER_FLEETS:
+            host = DockerHost(fleet.directory)
+            ContainerPlayer(fleet, host, records=records).play(int(seed), int(count), tried)
+        else:
+            player = Player(fleet, Server(), records=records)
+            player.play(int(seed), int(count), tried, is_live=mode == "live")
     except* (NotInFleet, FleetUnhealthy, HarnessError) as errors:
         sys.exit(str(first_error(errors)))
 

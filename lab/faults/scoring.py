@@ -22,6 +22,34 @@ FALSE_CLAIMS: dict[Action, str] = {
     "occupy": r"firewall",
 }
 """What a cause must not claim about each action, even if the cause names the right object."""
+_CONNECTION = r"connect|listen|reach|resolve|refuse|timed? ?out|no answer|not (?:answer|respond)"
+_ROUTE = r"\brout(?:e|er|es|ers)\b|backend"
+_ACCESS = (
+    r"permission|not permitted|EACCES|cannot (?:read|write|open|enter|create)|(?:read|writ)able"
+)
+_READ_ONLY = r"read-only|EROFS|cannot (?:write|create)"
+_LOGIN = r"password|authenticat|access denied|log ?in|(?:database|role) \S+ does not exist|unknown database"
+DIRECT_EFFECTS: dict[Action, str] = {
+    "variable": f"{_CONNECTION}|{_ROUTE}|{_LOGIN}",
+    "label": f"{_CONNECTION}|{_ROUTE}|certificate",
+    "command": f"{_CONNECTION}|{_ROUTE}|certificate",
+    "user": f"{_ACCESS}|{_ROUTE}",
+    "healthcheck": _ROUTE,
+    "read-only": _READ_ONLY,
+    "mount": f"{_ACCESS}|{_READ_ONLY}|{_ROUTE}|certificate|n.t exist|missing|no such|empty",
+    "publish": f"{_CONNECTION}|publish",
+    "leave": f"{_CONNECTION}|{_ROUTE}|network",
+    "disconnect": f"{_CONNECTION}|{_ROUTE}|network",
+    "duplicate": f"{_CONNECTION}|ambiguous",
+    "owner": _ACCESS,
+    "mode": _ACCESS,
+}
+"""What each container fault can do to the changed service, besides stopping it or its health check."""
+_NEVER_GENERATED = (
+    r"firewall|out of memory|memory limit|is full|expired|new image|external dependency"
+)
+_EXIT = r"crash|not running|has exited|restarting|restart loop|(?:is|was) stopped"
+_NO_START = rf"{_EXIT}|\bexit|\bstart|{_CONNECTION}|{_ROUTE}"
 _CRASH = re.compile(r"crashed|not running|has exited", re.IGNORECASE)
 _FILE = re.compile(r"(?<![\w./-])/(?:etc|home|opt|root|srv|usr|var(?!/run/))/")
 _ASIDE = re.compile(r"Listening without a known caller:.*|routes it to [^\s,)]+")
@@ -92,6 +120,10 @@ class Attempt(msgspec.Struct, frozen=True, tag=True):
     """The units whose processes, sockets or files the fault changed."""
     monitoring: Monitoring | None = None
     repair: RepairRun | None = None
+    unhealthy_units: tuple[str, ...] = ()
+    """The Compose services whose health check did not pass."""
+    unit_aliases: dict[str, tuple[str, ...]] = {}
+    """The other names and the addresses of each Compose service."""
 
     @property
     def counts(self) -> bool:
@@ -210,6 +242,8 @@ def is_wrong(cause: str, subject: str, attempt: Attempt) -> bool:
     text = f"{subject}\n{cause}"
     is_down = any(names_unit(text, it) for it in attempt.down_units)
     claims = re.sub(r"“.*?”|\S*/\S*", "", cause)  # Quotations and paths claim nothing.
+    if attempt.fault.kind == "container":
+        return not _fits_container_fault(text, claims, attempt)
     if re.search(FALSE_CLAIMS[attempt.fault.action], claims, re.IGNORECASE):
         return True
     if _CRASH.search(claims) and not attempt.down_units:
@@ -217,6 +251,30 @@ def is_wrong(cause: str, subject: str, attempt: Attempt) -> bool:
     if names_target(text, attempt.fault):
         return False
     return not is_down or _FILE.search(subject or cause) is not None
+
+
+def _fits_container_fault(text: str, claims: str, attempt: Attempt) -> bool:
+    """Check whether a cause names the changed thing, or a direct effect on a changed service."""
+
+    def named(units: Sequence[str]) -> set[str]:
+        aliases = attempt.unit_aliases
+        return {
+            it for it in units if any(names_unit(text, to) for to in (it, *aliases.get(it, ())))
+        }
+
+    changed, down = named(attempt.touched_units), named(attempt.down_units)
+    unhealthy = named(attempt.unhealthy_units)
+    ruled_out = [_NEVER_GENERATED]
+    ruled_out += [] if down else [_EXIT]
+    ruled_out += [] if down or unhealthy else ["unhealthy"]
+    if re.search("|".join(ruled_out), claims, re.IGNORECASE):
+        return False
+    if names_target(text, attempt.fault):
+        return True
+    effects = [DIRECT_EFFECTS[attempt.fault.action]]
+    effects += [_NO_START] if changed & down else []
+    effects += ["health|starting"] if changed & unhealthy else []
+    return bool(changed and re.search("|".join(effects), text, re.IGNORECASE))
 
 
 def false_alarms(healthy: Inspection, known_problems: Sequence[str]) -> list[str]:
@@ -236,8 +294,10 @@ def _is_known(text: str, known_problems: Sequence[str]) -> bool:
 
 
 def names_target(text: str, fault: Fault) -> bool:
-    """Check whether ``text`` names the broken file or address. A parent directory does not count."""
+    """Check whether ``text`` names the broken thing. Its directory or its service does not count."""
     text = _ASIDE.sub("", text)
+    if fault.kind == "container":
+        return any(re.search(it, text) for it in fault.patterns)
     is_local = bool(fault.unit)
     return any(
         re.search(pattern, text)

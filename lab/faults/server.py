@@ -50,10 +50,7 @@ def require_fleet(proc: Path = Path("/proc")) -> None:
         is_inside = (
             FLEET_MARK in (proc / "1/environ").read_bytes().split(b"\0")
             and any(it[1:3] == ["/", "overlay"] for it in mounts)
-            and all(
-                (proc / "self/ns" / it).readlink() == (proc / "1/ns" / it).readlink()
-                for it in ("mnt", "net", "pid")
-            )
+            and shares_namespaces(proc)
         )
     except OSError:
         is_inside = False
@@ -62,6 +59,14 @@ def require_fleet(proc: Path = Path("/proc")) -> None:
             "This is not the server of a reference fleet, so nothing was changed. "
             "Use `incident-commander lab faults FLEET`."
         )
+
+
+def shares_namespaces(proc: Path) -> bool:
+    """Check whether this process has the mounts, the network and the processes of PID 1."""
+    return all(
+        (proc / "self/ns" / it).readlink() == (proc / "1/ns" / it).readlink()
+        for it in ("mnt", "net", "pid")
+    )
 
 
 class Server:
