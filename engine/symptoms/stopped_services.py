@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from engine.core.lifecycle import ProcessLifecycleState
+from engine.core.lifecycle import ContainerHealth, ProcessLifecycleState
 from engine.core.types import ChangeInitiator, ServiceName
 from engine.symptoms.clean_exits import SHUTDOWN_MS, is_missed
 from engine.symptoms.probe_evidence import CHRONIC_MS, recent_streak
@@ -71,7 +71,10 @@ def _took_site_down(window: SlidingWindow, service: ServiceName, now_ms: int) ->
         services_behind(it, window)
         for it in window.checks.critical(now_ms)
         if it.is_site_outage
-        and it.recorded.value not in CLIENT_ERRORS
+        and (
+            it.recorded.value not in CLIENT_ERRORS
+            or _has_unhealthy_caller(window, service, services_behind(it, window))
+        )
         and -_lead_ms(window, stopped_ms, now_ms)
         <= it.onset_ms - stopped_ms
         <= SITE_FAILS_WITHIN_MS
@@ -84,6 +87,14 @@ def _took_site_down(window: SlidingWindow, service: ServiceName, now_ms: int) ->
         for path in paths
         if service in path
     )
+
+
+def _has_unhealthy_caller(
+    window: SlidingWindow, service: ServiceName, path: Collection[str]
+) -> bool:
+    """Check whether a caller on a site's path is an unhealthy container, for which a proxy answers 404."""
+    views = (window.life(it) for it in window.manifest.callers_of(service) if it in path)
+    return any(it is not None and it.life.health is ContainerHealth.UNHEALTHY for it in views)
 
 
 def _failed_before(

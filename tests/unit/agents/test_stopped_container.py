@@ -6,11 +6,12 @@ import pytest
 from msgspec.structs import replace
 
 from engine.checks.sites.catalogue import SITE_DOWN
+from engine.core.lifecycle import ContainerHealth
 from engine.core.types import StartService
 from engine.integrations.docker.state import parse_exit_events, state_from_docker
 from engine.summary.builder import build_summary
 from engine.summary.formatting import headline
-from tests.unit.agents.checked_site import CHECKS, DB
+from tests.unit.agents.checked_site import CHECKS, DB, WEB
 from tests.unit.agents.test_site_outages import fail, server_with
 from tests.unit.remediation.orchestrators.test_docker_state import ID, container
 
@@ -21,6 +22,8 @@ from tests.unit.remediation.orchestrators.test_docker_state import ID, container
         ("start die stop", 0, [500]),
         ("start stop die", 0, [500]),
         ("start stop die", 137, [500]),
+        ("start stop die", 0, [500, 404]),
+        ("start stop die", 0, [404]),
     ],
 )
 def test_a_database_left_stopped_is_called_stopped_and_started(events, code, statuses):
@@ -33,6 +36,8 @@ def test_a_database_left_stopped_is_called_stopped_and_started(events, code, sta
         state, run="first", started_ms=1, release="", ended_ms=server.now_ms
     )
     for status in statuses:
+        if status == 404:
+            server.processes[WEB] = replace(server.processes[WEB], health=ContainerHealth.UNHEALTHY)
         fail(server, "shop.test", status)
         server.run(9, step_s=3)
     server.run(51, step_s=3)
