@@ -101,7 +101,7 @@ def test_only_the_modules_of_fixes_can_change_a_service():
     }
     assert found == {
         # These are the names of events, of a permission and of a field.
-        f"{MANAGERS}docker/read.py": ["stop", "start", "stop", "pause", "unpause"],
+        f"{MANAGERS}docker/read.py": ["start", "stop", "pause", "unpause"],
         f"{MANAGERS}kubernetes/find.py": ["patch"],
         f"{MANAGERS}supervisord/read.py": ["start"],
         # This is a command that a walk only suggests.

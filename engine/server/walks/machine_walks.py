@@ -15,6 +15,7 @@ from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.read.probes import TIMEOUT_S
 from engine.checks.sites.settings import SiteConfig
 from engine.checks.sites.targets import page_targets
+from engine.checks.synthetic.key_pairs import KEY_MISMATCH
 from engine.checks.traffic.request_samples import LoggedRequest
 from engine.checks.traffic.routes import without_site
 from engine.config.services import internal_name
@@ -25,7 +26,7 @@ from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
-from engine.walk.model import FailedVisits, Walk, WalkedService
+from engine.walk.model import Cause, FailedVisits, Step, StepResult, Walk, WalkedService
 from engine.walk.read.remote import FleetSystem
 from engine.walk.visits import failed_visits
 from engine.walk.walker import walk_service, walk_site, walk_visits
@@ -117,6 +118,8 @@ class _Machine:
         self._services, self._probed, self._system = services, probed, system
         self._sites = report.system_map.sites if report.system_map else ()
         self._health, self._now_ms = {it.name: it for it in report.sites}, report.at_ms
+        mismatches = (it for it in report.findings if it.check == KEY_MISMATCH.id)
+        self._without_tls = {site: it for it in mismatches for site in it.cause_sites}
         self._logged = defaultdict[tuple[str, str], list[LoggedRequest]](list)
         for request in requests:
             self._logged[request.service, _site_of(request, self._sites)].append(request)
@@ -130,6 +133,23 @@ class _Machine:
         if probed is None or skipped_because:
             why = skipped_because or known.detail or "it has no probe"
             return Walk(site.name, Availability.UNKNOWN, f"{site.name} was not walked: {why}")
+        if found := self._without_tls.get(site.name):  # A probe does not verify the certificate.
+            step = Step(f"TLS, {site.proxy}", StepResult.FAILED, "it presents another certificate")
+            cause = Cause(
+                True,
+                found.object,
+                found.summary,
+                found.next_command,
+                (site.proxy,),
+                check=found.check,
+            )
+            return Walk(
+                site.name,
+                Availability.DOWN,
+                f"{site.name} is down (browsers reject its certificate)",
+                (step,),
+                cause,
+            )
         page, result = probed.page, probed.result
         hangs, served = result is not None and result.is_timeout, _served(result)
         system.timeout_s = HANG_TIMEOUT_S if hangs or served else TIMEOUT_S
