@@ -7,10 +7,11 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from engine.core.net.host_names import is_address
+from engine.platforms.discovered import kind_of
 from engine.telemetry.known_causes import cause_in
-from engine.topology.proxy.container_records import HOST_NETWORK, ContainerRecord, ContainerState
+from engine.topology.proxy.container_records import HOST_NETWORK, ContainerRecord
 from engine.topology.proxy.model import Address
-from engine.walk.addresses import is_local
+from engine.walk.addresses import is_local, is_same
 from engine.walk.errors import LoggedError
 from engine.walk.model import System, WalkedService
 
@@ -31,6 +32,14 @@ class LinkProblem(StrEnum):
     WRONG_PORT = "its container listens on another port"
 
 
+NAME_PROBLEMS = (
+    LinkProblem.UNKNOWN_NAME,
+    LinkProblem.AMBIGUOUS_NAME,
+    LinkProblem.NO_NETWORK,
+    LinkProblem.NO_ALIAS,
+)
+
+
 class Link(NamedTuple):
     """The container that a caller means by an address."""
 
@@ -40,6 +49,8 @@ class Link(NamedTuple):
     listeners: Sequence[Address] = ()
     rival: ContainerRecord | None = None
     """The container of another project that has the same name."""
+    is_deduced: bool = False
+    """Whether the caller's resolver could not be asked. It may know the name from elsewhere."""
 
 
 class ContainerLinks:
@@ -66,13 +77,10 @@ class ContainerLinks:
         return None if own is None or HOST_NETWORK in own.networks else own
 
     def is_store(self, link: Link) -> bool:
-        """Check whether a link leads to a data store. A missing container may have been one."""
-        service = self.service_of(link.target)
-        return (
-            service.is_store
-            if service
-            else bool(link.target and link.target.state is ContainerState.MISSING)
-        )
+        """Check whether a link leads to a data store."""
+        if service := self.service_of(link.target):
+            return service.is_store
+        return link.target is not None and kind_of(link.target.image.rpartition("/")[2])[1]
 
     def link(self, caller: str, address: Address) -> Link:
         """Return what is behind an address. The result is empty if that is no container."""
@@ -83,12 +91,18 @@ class ContainerLinks:
     def _link(self, caller: str, address: Address) -> Link:
         own, port = self.network_of(caller), address.port
         if is_local(address):
-            return self._published(port) if own is None else self._loopback(own, port)
+            return self._published(address) if own is None else self._loopback(own, port)
         if is_address(address.host):
             target = next((it for it in self.records if address.host in it.addresses), None)
             return self._examined(own, target, port) if target else Link()
         if own is not None:
-            return self._by_name(caller, own, address)
+            link = self._by_name(caller, own, address)
+            if (
+                link.problem not in NAME_PROBLEMS
+                or self._system.resolve(caller, address.host) is not None
+            ):
+                return link
+            return link._replace(is_deduced=True) if link.target or not own.is_running else Link()
         # A proxy's route has the name of a container that has no address.
         target = self.named(address.host)
         is_meant = (
@@ -96,13 +110,14 @@ class ContainerLinks:
         )
         return self._examined(None, target, port) if target and is_meant else Link()
 
-    def _published(self, port: int) -> Link:
+    def _published(self, address: Address) -> Link:
         found = [
             (it, inner)
             for it in self.records
             for at, inner in it.published.items()
-            if at.port == port
+            if is_same(at, address)
         ]
+        port = address.port
         best = max(found, key=lambda it: (it[0].is_running, it[0].started_s), default=None)
         # A service of the machine may have replaced a stopped container.
         others = (it for it in self._services.values() if not it.records)

@@ -33,7 +33,7 @@ def with_records(
         records=tuple(own),
         neighbours=records,
         containers=tuple(it.name for it in running or own if it.id),
-        pids=tuple(it.pid for it in running if it.pid and is_running),
+        pids=(tuple(it.pid for it in running if it.pid) or service.pids) if is_running else (),
         is_running=is_running,
         exit="" if is_running else first.exit or service.exit,
         was_stopped=first.state is ContainerState.STOPPED or (service.was_stopped and not running),

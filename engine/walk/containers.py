@@ -43,7 +43,12 @@ class ContainerTests:
         # A published port accepts connections on behalf of its container.
         is_relayed = own is None and is_local(address)
         is_foreign = link.rival and link.target and own and own.project == link.target.project
-        return str(link.problem or "") if number is None or is_relayed or is_foreign else ""
+        is_unknown = link.is_deduced and self._services[caller].is_running and link.rival
+        return (
+            str(link.problem or "")
+            if (number is None and not is_unknown) or is_relayed or is_foreign
+            else ""
+        )
 
     def why_unreachable(self, caller: str, address: Address) -> Cause | None:
         """Explain a failed connection, if the containers' records and sockets show the reason."""
@@ -54,7 +59,10 @@ class ContainerTests:
                 return self._inquiry.ask(server.name)
             has_failed = server.has_just_crashed or errors_in(self._system.last_lines(server.name))
             return self._inquiry.why_idle(server) if has_failed else None
-        return self._causes.describe(self._services[caller], address) if link.problem else None
+        if link.problem is None or caller not in self._services:
+            return None
+        cause = self._causes.describe(self._services[caller], address)
+        return suspected(cause) if link.is_deduced else cause
 
     def test_error(
         self, service: WalkedService, error: LoggedError, *, is_current: bool
@@ -64,8 +72,18 @@ class ContainerTests:
             link = self.links.link(service.name, address)
             if not (is_current or self._was_logged_since(service, error, link)):
                 continue
+            if link.is_deduced and not (link.rival or error.is_unresolved):
+                continue  # The error shows that the name has an address.
             if cause := self._test(service, address):
-                return replace(cause, is_new=cause.is_new or self.links.is_store(link))
+                rivals = link.rival.addresses if link.rival else ()
+                is_shown = (
+                    any(it.host in rivals for it in error.addresses) if rivals else link.is_deduced
+                )
+                return replace(
+                    cause,
+                    is_confirmed=cause.is_confirmed or is_shown,
+                    is_new=cause.is_new or self.links.is_store(link),
+                )
             store = self.links.service_of(link.target)
             if store and is_current and cause_in(error.line) == REJECTED_LOGIN:
                 recent = [it.text for it in self._system.recent_lines(store.name)]
@@ -130,7 +148,9 @@ class ContainerTests:
 
 def _age_s(link: Link, caller: WalkedService) -> float:
     """Return the time since one of a link's containers was last created or has last exited."""
-    records = filter(None, (link.target, link.rival, caller.record))
+    # A new caller does not make news of a container that has long been down.
+    own = None if link.problem is LinkProblem.NOT_RUNNING else caller.record
+    records = filter(None, (link.target, link.rival, own))
     return caller.read_s - max(max(it.created_s, it.finished_s) for it in records)
 
 

@@ -4,6 +4,7 @@ import re
 import shlex
 from collections.abc import Mapping
 from typing import NamedTuple
+from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
@@ -20,10 +21,10 @@ from engine.walk.container_causes import absence, label_text
 from engine.walk.container_links import ContainerLinks
 from engine.walk.errors import LoggedError, decisive_error, quoted
 from engine.walk.inquiry import Inquiry
-from engine.walk.model import Cause, Response, Step, StepResult, System, WalkedService
+from engine.walk.model import NEW_S, Cause, Response, Step, StepResult, System, WalkedService
 from engine.walk.waits import connecting_to
 
-_WITHOUT_ROUTE = (404, 503)
+_WITHOUT_ROUTE, _UNREACHED = (404, 503), (0, 502, 504)
 _READY = (ContainerHealth.NONE, ContainerHealth.HEALTHY)
 
 
@@ -31,7 +32,7 @@ class CachedAddress(NamedTuple):
     """The traits of a proxy that looks up its backends only when it loads its configuration."""
 
     pattern: re.Pattern[str]
-    """Finds the ``IP:PORT`` in the error of a failed request."""
+    """Finds the ``IP:PORT`` and the site's name in the error of a failed request."""
     reload: tuple[str, ...]
     """The command that reloads it, without the main file of its configuration."""
 
@@ -45,7 +46,12 @@ class ContainerRoutes:
     """The containers to which a proxy should pass the requests for one page."""
 
     def __init__(
-        self, page: PageTarget, services: Mapping[str, WalkedService], system: System
+        self,
+        page: PageTarget,
+        services: Mapping[str, WalkedService],
+        system: System,
+        *,
+        has_worked: bool = True,
     ) -> None:
         self._system, self._links = system, ContainerLinks(services, system)
         site, route = page.site, page.route
@@ -60,6 +66,13 @@ class ContainerRoutes:
             if site.address and site.address.port in it.ports
             if (record := self._links.named(it.container))
         ]
+        since_s = max((it.read_s for it in services.values()), default=0) - NEW_S
+        self.may_be_unpublished = not has_worked and all(
+            max(it.created_s, it.finished_s) < since_s
+            and (not it.id or (own.problem and own.problem.may_be_intended))
+            for own, it in self._routes
+        )
+        """Whether the site may lack its route on purpose, because nothing shows that it ever had one."""
         self.page = page
         """The page with the present addresses of its containers, which may be newer than the map."""
         if route and (
@@ -77,7 +90,7 @@ class ContainerRoutes:
 
     def judged(self, response: Response) -> Response:
         """Count a missing route as a failure. No application has logged anything about that request."""
-        is_missing = self.is_missing(response.result.status)
+        is_missing = self.is_missing(response.result.status) and not self.may_be_unpublished
         return (
             Response(response.result._replace(is_failure=True), {}, {}) if is_missing else response
         )
@@ -93,7 +106,12 @@ class ContainerRoutes:
             Step(f"{site.proxy} has no route for {site.name}", StepResult.FAILED, detail)
         )
         if problem:
-            return self._wrong_label(record, problem)
+            needed = self._links.service_of(self._links.named(problem.other_container))
+            return (
+                inquiry.ask(needed.name)
+                if needed and not needed.is_running
+                else self._wrong_label(record, problem)
+            )
         if not record.is_running:
             return (
                 inquiry.ask(service.name)
@@ -154,7 +172,9 @@ class ContainerRoutes:
     def wrong_address(self, response: Response, inquiry: Inquiry) -> Cause | None:
         """Return why the proxy has used another address than the one that the walk can reach."""
         proxy = self.page.site.proxy
-        if (own := self._links.network_of(proxy)) is None:
+        if (
+            own := self._links.network_of(proxy)
+        ) is None or response.result.status not in _UNREACHED:
             return None
         pending = connecting_to(response.processes.get(proxy, ()))
         for route, record in self._routes:
@@ -180,17 +200,23 @@ class ContainerRoutes:
                     )
         if (cached := CACHED_ADDRESSES.for_program(self._config.program)) is None:
             return None
-        logged = (
-            parsed(at) for it in response.lines.get(proxy, ()) for at in cached.pattern.findall(it)
-        )
-        current = {
+        host = urlsplit(self.page.url).hostname
+        found = (at for it in response.lines.get(proxy, ()) for at in cached.pattern.findall(it))
+        logged = (parsed(address) for address, name in found if name == host)
+        # A pending connection to any container's address may be that of another site.
+        taken = {at for it in self._links.records for at in it.addresses}
+        networks = tuple(f"{it.rpartition('.')[0]}." for it in own.addresses)
+        pending = [it for it in pending if it.host not in taken and it.host.startswith(networks)]
+        names = {it.host for it in self.page.upstreams}
+        current = {at for it in self._links.records if it.names & names for at in it.addresses}
+        resolved = {
             at for it in self.page.upstreams for at in self._system.resolve(proxy, it.host) or ()
         }
-        used = [it for it in (*logged, *pending) if it and it.host not in current]
+        used = [it for it in (*logged, *pending) if it and it.host not in current | resolved]
         for upstream in (it for it in self.page.upstreams if not is_address(it.host)):
             target = self._links.link(proxy, upstream).target
             old = next((it for it in used if it.port == upstream.port), None)
-            if old and target and (now := sorted(target.addresses & current)):
+            if old and target and (now := sorted(target.addresses & resolved)):
                 inquiry.steps.append(
                     Step(
                         f"{proxy} → {old}",

@@ -59,7 +59,9 @@ def walk_site(
     response = system.request(page) if served is None else Response(served, {}, {})
     response = _as_failure(response) if is_down else response
     login = page.login_route(response.result.hops, response.result.status)
-    routes = ContainerRoutes(page.after(response.result.hops), services, system)
+    routes = ContainerRoutes(
+        page.after(response.result.hops), services, system, has_worked=has_worked
+    )
     response = routes.judged(response)
     result, site, page = response.result, page.site, routes.page
     symptom = _symptom(response, visits)
@@ -269,7 +271,8 @@ def _follow(
         return rule or inquiry.ask(site.proxy, tests_calls=False), True
     inquiry.steps.append(Step(hop, StepResult.PASSED))
     if routes.is_missing(result.status):
-        return routes.why_missing(inquiry), True
+        cause = routes.why_missing(inquiry)
+        return (suspected(cause), False) if routes.may_be_unpublished else (cause, True)
     if result.is_failure and (cause := routes.wrong_address(response, inquiry)):
         return cause, False
     upstreams = route.upstreams[:MAX_ADDRESSES] if route is not None else ()

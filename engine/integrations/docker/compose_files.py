@@ -24,6 +24,7 @@ class DefinedService(NamedTuple):
     positions: dict[str, str]
     labels: dict[str, str]
     container_name: str = ""
+    image: str = ""
     is_optional: bool = False
     """Whether ``up`` may create no container for it."""
 
@@ -64,6 +65,7 @@ def defined_services(
             {key: it.position for key, it in values.items()},
             {key.partition("/")[2]: it for key, it in texts.items() if key.startswith("labels/")},
             texts.get("container_name", ""),
+            texts.get("image", ""),
             "profiles" in texts
             or "extends" in texts
             or "0" in (texts.get("scale"), texts.get("deploy/replicas")),

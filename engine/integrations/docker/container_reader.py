@@ -2,7 +2,6 @@
 
 import re
 import threading
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
@@ -26,19 +25,22 @@ from engine.integrations.docker.pins import CONFIG_FILES_LABEL, ENV_FILE_LABEL, 
 from engine.integrations.docker.records import ContainerVariables, missing_record, record_of
 from engine.integrations.docker.state import (
     EXIT_EVENTS,
+    ONE_OFF,
     PROJECT,
+    SERVICE,
     ContainerExit,
     DockerContainer,
     parse_events,
     parse_exit_events,
+    unix_ms,
 )
 from engine.topology.proxy import containers
-from engine.topology.proxy.container_records import ContainerRecord
+from engine.topology.proxy.container_records import ContainerRecord, ContainerState
 from engine.topology.proxy.containers import ContainerReader
 
 DOCKER_SOCKET = "/var/run/docker.sock"
 MAX_RESPONSE_BYTES, MAX_VALUES = 16 << 20, 1_000_000
-MAX_CONTAINERS, MAX_FILE_BYTES = 1_024, 256 << 10
+MAX_CONTAINERS, MAX_EXITED, MAX_FILE_BYTES = 1_024, 256, 256 << 10
 REMOVED_KEPT_S = 3_600
 """For this long after its last container, a project's services count as missing. Then it is retired."""
 _SOCKET_PROXY = re.compile(r"(?:tcp|http)://(?:[\w-]+|127\.0\.0\.1):\d+/?")
@@ -48,6 +50,7 @@ T = TypeVar("T")
 class _Listed(msgspec.Struct, rename="pascal"):
     id: str
     state: str
+    status: str = ""
     names: list[str] | None = None
     network_settings: Any = None
 
@@ -58,41 +61,51 @@ class _Daemon:
     def __init__(self) -> None:
         self.lock = threading.Lock()
         self._known: dict[str, tuple[_Listed, ContainerRecord]] = {}
-        self._projects: dict[str, tuple[float, Mapping[str, str]]] | None = None
-        """When each project last had a container, and that container's labels."""
+        self._seen: dict[tuple[str, str], tuple[float, Mapping[str, str]]] | None = None
+        """When each service of a project last had a container, and that container's labels."""
 
     def records(self, path: Path, deadline: float, *, is_fresh: bool) -> list[ContainerRecord]:
         listed = ask_docker(path, "/containers/json?all=1", list[_Listed], deadline)
-        ranked = sorted(listed, key=lambda it: it.state != "running")
-        current = {it.id: it for it in ranked[:MAX_CONTAINERS]}
+        # Docker lists the newest first. Hundreds of old jobs must not use up the time.
+        exited = [it for it in listed if it.state == "exited"][:MAX_EXITED]
+        others = [replace(it, status="") for it in listed if it.state != "exited"][:MAX_CONTAINERS]
+        current = {it.id: it for it in (*others, *exited)}
         self._known = {key: it for key, it in self._known.items() if key in current}
         for key, entry in current.items():
-            before, record = self._known.pop(key, (None, None))
+            before, record = self._known.get(key, (None, None))
             if entry != before or (is_fresh and entry.state != "exited"):
-                record = _inspect(path, key, deadline)
-            if record is not None:
-                self._known[key] = entry, record
+                # A container that is being stopped may not answer, and then keeps its last record.
+                with suppress(*(OSError,) * bool(record or entry.state == "exited"), Malformed):
+                    if record := _inspect(path, key, record, deadline):
+                        self._known[key] = entry, record
         found = sorted((it for _, it in self._known.values()), key=lambda it: it.created_s)
-        return sorted(self._completed(found, path, deadline), key=lambda it: it.name)
+        unread = {it.id for it in listed} - self._known.keys()
+        names = {name.lstrip("/") for it in listed if it.id in unread for name in it.names or ()}
+        records = (it for it in self._completed(found, path, deadline) if it.name not in names)
+        return sorted(records, key=lambda it: it.name)
 
     def _completed(
         self, found: Sequence[ContainerRecord], path: Path, deadline: float
     ) -> Iterator[ContainerRecord]:
         """Add the positions in the Compose files, and the services that have no container."""
         now_s = clock.time_s()
-        if self._projects is None:
+        if self._seen is None:
             removed = parse_events(_events(path, {"event": ["destroy"]}, deadline))
-            self._projects = {
-                it.actor.attributes.get(PROJECT, ""): (it.time, it.actor.attributes)
+            self._seen = {
+                (labels.get(PROJECT, ""), labels.get(SERVICE, "")): (it.time, labels)
                 for it in removed
+                if (labels := it.actor.attributes).get(ONE_OFF) != "True"
             }
-        seen = self._projects | {it.project: (now_s, it.labels) for it in found}
-        self._projects = {
-            name: it for name, it in seen.items() if name and now_s - it[0] < REMOVED_KEPT_S
+        seen = self._seen | {(it.project, it.service): (now_s, it.labels) for it in found}
+        self._seen = {
+            key: it for key, it in seen.items() if all(key) and now_s - it[0] < REMOVED_KEPT_S
+        }
+        projects = {
+            key[0]: it[1] for key, it in sorted(self._seen.items(), key=lambda it: it[1][0])
         }
         defined = {
             (project, name): it
-            for project, (_, labels) in self._projects.items()
+            for project, labels in projects.items()
             for name, it in _defined(labels).items()
         }
         for it in found:
@@ -100,7 +113,7 @@ class _Daemon:
             yield replace(it, positions=own.positions) if own else it
         for key in defined.keys() - {(it.project, it.service) for it in found}:
             if not defined[key].is_optional:
-                yield missing_record(*key, defined[key])
+                yield missing_record(*key, defined[key], self._seen.get(key, (0,))[0])
 
 
 def _defined(labels: Mapping[str, str]) -> dict[str, DefinedService]:
@@ -114,7 +127,11 @@ def _defined(labels: Mapping[str, str]) -> dict[str, DefinedService]:
     )
 
 
-def _inspect(path: Path, identity: str, deadline: float) -> ContainerRecord | None:
+def _inspect(
+    path: Path, identity: str, before: ContainerRecord | None, deadline: float
+) -> ContainerRecord | None:
+    if clock.monotonic_s() > deadline:
+        raise TimeoutError
     if (body := _get(path, f"/containers/{quote(identity, safe='')}/json", deadline)) is None:
         return None  # The container was removed after it was listed.
     container, end = bounded_json.read(body, DockerContainer, MAX_VALUES), ContainerExit()
@@ -122,6 +139,13 @@ def _inspect(path: Path, identity: str, deadline: float) -> ContainerRecord | No
         end = parse_exit_events(
             _events(path, {"container": [identity], "event": EXIT_EVENTS}, deadline)
         )
+    if (
+        before
+        and end.by_hand is None
+        and before.finished_s == unix_ms(container.state.finished_at) / 1_000
+    ):
+        # Docker soon drops its events.
+        end = ContainerExit(before.exit, before.state is ContainerState.STOPPED or None)
     variables = bounded_json.read(body, ContainerVariables, MAX_VALUES).config.env
     record = record_of(container, variables or (), end)
     return record if identity in proc_text(record.pid, "cgroup") else replace(record, pid=0)
@@ -153,7 +177,7 @@ def _daemon(_socket: tuple[int, int, int]) -> _Daemon:
 
 @reading("docker.containers")
 def _records(path: Path, *, is_fresh: bool) -> list[ContainerRecord] | str:
-    deadline = time.monotonic() + 3 * containers.TIMEOUT_S
+    deadline = clock.monotonic_s() + 3 * containers.TIMEOUT_S
     try:
         socket = path.lstat()  # A proxy reaches the same socket by another path.
         daemon = _daemon((socket.st_dev, socket.st_ino, socket.st_mtime_ns))

@@ -19,6 +19,7 @@ from engine.integrations.docker.state import (
 )
 from engine.topology.mentions import mentioned_addresses
 from engine.topology.proxy.container_records import (
+    HOST_NETWORK,
     ContainerHealth,
     ContainerMount,
     ContainerRecord,
@@ -82,6 +83,7 @@ def record_of(
         published={
             Address(it.host_ip, int(it.host_port)): inner
             for port, own in bound.items()
+            if host.network_mode != HOST_NETWORK
             for it in own or ()
             if (inner := _tcp_port(port)) and it.host_port.isdecimal()
         },
@@ -104,13 +106,17 @@ def record_of(
     )
 
 
-def missing_record(project: str, service: str, defined: DefinedService) -> ContainerRecord:
-    """Return the record of a service that its project defines, and that has no container."""
+def missing_record(
+    project: str, service: str, defined: DefinedService, seen_s: float
+) -> ContainerRecord:
+    """Return the record of a service that its project defines, and that has had no container since ``seen_s``."""
     return ContainerRecord(
         name=defined.container_name or f"{project}-{service}-1",
         project=project,
         service=service,
         state=ContainerState.MISSING,
+        image=defined.image,
+        finished_s=seen_s,
         labels={**defined.labels, PROJECT: project, SERVICE: service},
         positions=defined.positions,
         network_command=shlex.join(("docker", "compose", "-p", project, "ps", "--all")),

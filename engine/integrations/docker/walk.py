@@ -5,7 +5,6 @@ import io
 import re
 import shlex
 import tarfile
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -14,6 +13,7 @@ from urllib.parse import quote
 
 from msgspec.structs import replace
 
+from engine.host import clock
 from engine.host.identity import is_root
 from engine.host.readings import reading
 from engine.host.users import User
@@ -176,7 +176,7 @@ def _user(socket: Path, container: str, setting: str) -> User | None:
 def _rows(socket: Path, container: str, file: str) -> list[list[str]]:
     """Return the first four fields of each line in a container's list of accounts or groups."""
     body = _get(socket, f"/containers/{quote(container, safe='')}/archive?path={file}") or b""
-    with suppress(tarfile.TarError), tarfile.open(fileobj=io.BytesIO(body), mode="r:") as archive:
+    with suppress(tarfile.TarError), tarfile.TarFile(fileobj=io.BytesIO(body)) as archive:
         if (
             (member := archive.next())
             and member.isfile()
@@ -188,7 +188,7 @@ def _rows(socket: Path, container: str, file: str) -> list[list[str]]:
 
 
 def _get(socket: Path, target: str) -> bytes | None:
-    limits = (MAX_RESPONSE_BYTES, TOOL_TIMEOUT_S, time.monotonic() + TOOL_TIMEOUT_S)
+    limits = (MAX_RESPONSE_BYTES, TOOL_TIMEOUT_S, clock.monotonic_s() + TOOL_TIMEOUT_S)
     is_found, body = client.request_pinned(socket, target, *limits)
     return body if is_found else None
 

@@ -5,7 +5,10 @@ import re
 from engine.walk.routes import CachedAddress
 
 CACHED_ADDRESS = CachedAddress(
-    re.compile(r'^[\d/]+ [\d:]+ \[error\] [^"]*, request: "[^"]*", upstream: "\w+://([\d.]+:\d+)'),
+    re.compile(
+        r'^[\d/]+ [\d:]+ \[error\] [^"]*, request: "[^"]*", upstream: "\w+://([\d.]+:\d+)'
+        r'[^"]*", host: "([^":]*)'
+    ),
     ("nginx", "-s", "reload", "-c"),
     "To make this last, add `resolver 127.0.0.11 valid=5s` and name the backend in a variable.",
 )

@@ -91,6 +91,12 @@ def _add_labels(
     owners = list(labelled_containers(containers, provider))
     entries = {it.name: entry for it, entry in _entry_points(static)}
     in_files = {it: routing.names(it) for it in ("middlewares", "services")}
+    served = {
+        (host, path)
+        for router, *_ in routing.routers(Directive("", [], []))
+        for hosts, path in _matches(router.value("rule"))
+        for host in hosts
+    }
     checks = RouterChecks(owners, entries, in_files, providers)
     # An unknown entry point may be that of a second Traefik.
     is_alone = len(proxies_among(containers)) <= 1 and not provider.value("constraints")
@@ -105,6 +111,8 @@ def _add_labels(
             f"http.services.{router.value('service').lower().partition('@')[0]}.loadbalancer.server"
         )
         for hosts, path in _matches(router.value("rule")):
+            if any((it, path) in served for it in hosts):
+                continue  # A file has the same route, whatever the state of this container.
             yield LabelledRoute(
                 hosts=tuple(map(str.lower, hosts)),
                 path=path,

@@ -71,6 +71,8 @@ class RouterChecks:
         """Return why no browser's request arrives at a router."""
         label, bindings = f"traefik.http.routers.{router.name}", self.bindings(router)
         names = ", ".join(listed(router, "entrypoints"))
+        if "traefik" in listed(router, "entrypoints"):
+            return None  # Traefik creates this entry point by itself, for its API and its metrics.
         if not self._entries_of(router):
             known = ", ".join(self._entries)
             return LabelProblem(
@@ -79,11 +81,10 @@ class RouterChecks:
             )
         if not self._is_secure or bindings - {(_SECURE_PORT, False), (_PLAIN_PORT, True)}:
             return None
+        hosts = set(_HOST_NAME.findall(router.value("rule")))
+        routers = (at for it in self._containers for at in it.routers)
         alike = (
-            at
-            for it in self._containers
-            for at in it.routers
-            if at.value("rule") == router.value("rule")
+            it for it in routers if not hosts or hosts & set(_HOST_NAME.findall(it.value("rule")))
         )
         if any((_SECURE_PORT, True) in self.bindings(it) for it in alike):
             return None
@@ -108,7 +109,7 @@ class RouterChecks:
             owner.config.at("http", "services").children,
         )
         if not owner.is_enabled:
-            yield LabelProblem("traefik.enable", "is not set to true")
+            yield LabelProblem("traefik.enable", "is not set to true", may_be_intended=True)
         for key, value in owner.labels.items():
             if key.startswith("http.") and not _KNOWN_LABEL.fullmatch(key):
                 yield LabelProblem(f"traefik.{key}", "is not a known option")
@@ -142,6 +143,10 @@ class RouterChecks:
         if (
             provider := provider or "docker"
         ) in self._providers and f"{plain}@{provider}" not in known:
+            for it in self._containers if provider == "docker" else ():
+                if it.config.at("http", kind).blocks(plain):
+                    text = f"names the {kind[:-1]} {name}, which is defined only by the inactive container"
+                    yield LabelProblem(label, text, it.container.name)
             similar = sorted(it for it in known if it.startswith(f"{plain}@"))
             hint = "".join(f" (write {it})" for it in similar[:1])
             yield LabelProblem(label, f"names the {kind[:-1]} {name}, which does not exist{hint}")

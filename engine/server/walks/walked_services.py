@@ -94,7 +94,9 @@ def walk_inputs(
         records, now_s = read_containers(is_fresh=True), clock.time_s()
         found = [with_records(it, records, now_s) for it in found]
         # A container on another machine has no process here.
-        found = [it for it in found if it.pids or not (it.is_running and it.container_key)]
+        found = [
+            it for it in found if it.pids or it.records or not (it.is_running and it.container_key)
+        ]
     found = [
         _with_findings(it if it.is_remote else with_container_calls(_on_map(it, memory)), report)
         for it in found

@@ -5,10 +5,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.core.integrations import ExtensionPoint
+from engine.host import clock
 from engine.topology.proxy.container_records import HOST_NETWORK, ContainerRecord
 from engine.topology.proxy.directives import Container
 from engine.topology.proxy.files import ConfigFiles
 
+RETIRED_S = 7 * 86_400
+"""A container that has not run for this long no longer asks for a route."""
 TIMEOUT_S = 3.0
 """The limit for each request to a platform."""
 
@@ -29,6 +32,14 @@ def read_containers(*, is_fresh: bool = False) -> tuple[ContainerRecord, ...]:
     """Return the containers of this machine, or none if their platform does not respond."""
     answers = (it.local(is_fresh) for it in CONTAINER_READERS.all.values())
     return tuple(record for it in answers if not isinstance(it, str) for record in it)
+
+
+def _is_retired(record: ContainerRecord) -> bool:
+    return (
+        record.id != ""
+        and not record.is_running
+        and clock.time_s() - RETIRED_S > record.finished_s > 0
+    )
 
 
 def _labelled(record: ContainerRecord, records: list[ContainerRecord]) -> Container:
@@ -68,6 +79,6 @@ class ContainerList:
         reason = ""
         for reader in CONTAINER_READERS.all.values():
             if not isinstance(found := reader.at_endpoint(endpoint, self._files.resolve), str):
-                return [_labelled(it, found) for it in found]
+                return [_labelled(it, found) for it in found if not _is_retired(it)]
             reason = reason or found
         return reason

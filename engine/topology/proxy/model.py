@@ -130,6 +130,7 @@ class LabelProblem(msgspec.Struct, frozen=True):
     """The rest of a sentence that starts with the label, and ends with ``other_container``."""
     other_container: str = ""
     other_label: str = ""
+    may_be_intended: bool = False
 
 
 class LabelledRoute(msgspec.Struct, frozen=True, kw_only=True):
