@@ -86,6 +86,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Set if the change is one of a path's owner or mode."""
     is_version_change: bool | None = None
     """Whether ``summary`` reports only the two versions. None in a change of an earlier release."""
+    group: str = ""
+    """The service's project, as in ``ServiceState``."""
 
     @property
     def id(self) -> Digest:

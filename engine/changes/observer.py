@@ -132,6 +132,8 @@ class PartsReading(msgspec.Struct, frozen=True, kw_only=True):
     """Whether an observer of the machine has read its whole subject, which then counts as compared."""
     remedies: dict[str, str] = {}
     """What the user can do about some of the sentences in ``unreadable``."""
+    groups: dict[str, str] = {}
+    """By service, the project whose services are deployed together."""
 
 
 class Observer(ABC):

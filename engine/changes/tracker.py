@@ -86,6 +86,7 @@ class ChangeTracker:
     ) -> None:
         """Start without any history. ``key`` makes the digests useless for guessing a secret."""
         self._key, self._redact, self._node, self._ignores = key, redact, node, ignores
+        self._groups: dict[str, str] = {}
         self.histories: dict[str, ServiceHistory] = {}
         self.read_ms: dict[str, int] = {}
         """When each observer's last reading was taken."""
@@ -127,6 +128,7 @@ class ChangeTracker:
         """
         held_before = set(self._held)
         for observer, reading in readings.items():
+            self._note_groups(reading.groups)
             if reading.is_complete and observer not in self.history(HOST, now_ms).first_read_ms:
                 self.histories[HOST].first_read_ms[observer] = now_ms
                 self.output.services.add(HOST)
@@ -253,6 +255,7 @@ class ChangeTracker:
             ),
             has_release=any(it.startswith(f"{ChangeKind.RELEASE} ") for it in history.parts),
             owner=next(filter(None, (it.owner for it in releases)), None),
+            group=self._groups.get(service, ""),
             since_ms=min(history.first_read_ms.values(), default=0),
             compared=tuple(
                 kind
@@ -511,6 +514,11 @@ class ChangeTracker:
         self.output.services.add(history.service)
         return restorable
 
+    def _note_groups(self, groups: Mapping[str, str]) -> None:
+        moved = {it for it, group in groups.items() if group != self._groups.get(it, "")}
+        self.output.services |= moved & self.histories.keys()
+        self._groups.update(groups)
+
     def _change(
         self,
         old: Part | None,
@@ -557,6 +565,7 @@ class ChangeTracker:
             undo_command=undo if len(undo) <= MAX_COMMAND_CHARS else "",
             reminder=self._label(new.reminder, MAX_COMMAND_CHARS) if new else "",
             owner=part.owner,
+            group=self._groups.get(part.service, ""),
             node=self._node,
             undo_step=undo_step(new, old, lambda it: self._label(it, MAX_STEP_CHARS)),
             permissions=permissions,

@@ -87,6 +87,8 @@ class ShownChange(msgspec.Struct, frozen=True, kw_only=True):
     """In an incident's list, the id of the earlier change that somebody took back with this one."""
     is_version_change: bool | None = None
     """Whether ``summary`` reports only the two versions. Null in a change of an earlier release."""
+    group: str = ""
+    """The project whose services are deployed together with this one, if there is one."""
 
     @property
     def label(self) -> str:
@@ -135,6 +137,8 @@ class ChangeHistory(msgspec.Struct, frozen=True, kw_only=True):
     """By node, the subjects of the machine that are observed, each with since when."""
     comparisons: dict[tuple[str, str], str] = {}
     """By open incident and instance, how the instance differs from a healthy one."""
+    groups: dict[str, str] = {}
+    """The project of each service that has one."""
 
 
 class WhatChanged(msgspec.Struct, frozen=True, kw_only=True):
@@ -158,6 +162,8 @@ class WhatChanged(msgspec.Struct, frozen=True, kw_only=True):
     """If no change is listed, what was compared during ``quiet_ms``, such as ``firewall rules``."""
     comparison: str = ""
     """How the instance that has the cause differs from a healthy one. Empty if there is none."""
+    excluded: tuple[str, ...] = ()
+    """The services of projects that the affected services do not need. Their changes are not listed."""
 
 
 def with_short_paths(text: str, max_chars: int = MAX_PATH_CHARS) -> str:

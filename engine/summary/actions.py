@@ -89,6 +89,7 @@ def changes_before(
         return
     told = {*CHANGE_PHRASES, ServiceChangeKind.ENDED}
     before = _related_changes(incident, council, since_ms - CHANGE_LOOKBACK_MS, since_ms, told)
+    before = [it for it in before if logged is None or it.service not in logged.excluded]
     if logged is not None and logged.omitted and others:
         # An earlier restart may belong to one of the logged changes that are not listed.
         before = [it for it in before if it.at_ms >= min(one.live_ms for one in others)]

@@ -65,6 +65,7 @@ def shown_change(entry: JudgedChange) -> ShownChange:
         new_version=change.new_version,
         author=change.author,
         node=change.node,
+        group=change.group,
         loaded_ms=change.loaded_ms,
         reason=entry.reason,
         verdict_text="\n".join(sentences),
@@ -124,6 +125,7 @@ def without_texts(change: ShownChange) -> ShownChange:
         old_version=change.old_version if change.kind == ChangeKind.RELEASE else "",
         new_version=change.new_version if change.kind == ChangeKind.RELEASE else "",
         author="",
+        group="",
         verdict_text=change.verdict_text.partition("\n")[0],
         figures=tuple(replace(it, route="") for it in change.figures),
         undo_command="",
@@ -152,7 +154,10 @@ def shared_edits(changes: Iterable[ShownChange]) -> list[list[ShownChange]]:
     for change in changes:
         # Equal texts are not enough: a row must not say "undone" of a change that is in effect.
         state = (change.owner, change.is_undo, bool(change.reverted_ms))
-        part = (change.node, change.kind, change.name, change.summary, *state)
+        # The services of a project may get one variable under different names.
+        is_of_project = change.group and change.kind == ChangeKind.ENVIRONMENT
+        text = "" if is_of_project else change.summary
+        part = (change.node, change.group, change.kind, change.name, text, *state)
         edit = by_part.get(part, [])
         is_same = edit and change.summary and abs(edit[0].at_ms - change.at_ms) <= SAME_EDIT_MS
         if not is_same or any(it.service == change.service for it in edit):
@@ -169,7 +174,8 @@ def as_one_change(edit: Sequence[ShownChange]) -> ShownChange:
     if not edit[1:]:
         return worst
     services = dict.fromkeys(it.label for it in (worst, *edit))
-    return replace(worst, service=", ".join(services), shared_name="")
+    summary = " ".join(dict.fromkeys(it.summary for it in (worst, *edit)))
+    return replace(worst, service=", ".join(services), shared_name="", summary=summary)
 
 
 def change_statement(change: ShownChange) -> str:

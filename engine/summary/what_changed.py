@@ -1,7 +1,7 @@
 """Selection of the changes that belong to an incident, and of those that it blames. No I/O."""
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -20,6 +20,7 @@ from engine.core.types import (
     CitationKind,
     FaultKind,
     RevertChange,
+    ServiceName,
 )
 from engine.diagnosis.citations import cited_id
 from engine.stream.changes import ChangeHistory, ShownChange, WhatChanged
@@ -65,7 +66,7 @@ def what_changed(
 
     ``suspects`` are the incident's suspected causes, most likely first.
     """
-    services = _related_services(incident, machine.manifest, suspects)
+    services = _related_services(incident, machine.manifest, suspects, history.groups)
     cited = cited_changes(incident, machine.genesis.f)
     nodes = {it.place for it in machine.manifest.service if it.name in services}
     related = [
@@ -105,6 +106,7 @@ def what_changed(
     return WhatChanged(
         blamed=tuple(blamed),
         others=tuple(replace(it, diff="") for it in others if it.id in listed),
+        excluded=tuple(it for it in history.groups if it not in services),
         omitted=max(0, len(others) - MAX_OTHERS),
         quiet_ms=quiet_ms,
         unseen=tuple(_unseen(services, history, machine.manifest))[:MAX_UNSEEN],
@@ -134,7 +136,10 @@ def is_in_effect(change: ShownChange, changes: Iterable[ShownChange], at_ms: int
 
 
 def _related_services(
-    incident: IncidentLifecycleState, manifest: Manifest, suspects: Sequence[SuspectedCause]
+    incident: IncidentLifecycleState,
+    manifest: Manifest,
+    suspects: Sequence[SuspectedCause],
+    groups: Mapping[str, str],
 ) -> list[str]:
     """Return the incident's affected and suspected services, followed by their dependencies."""
     signals = [it.signal for it in incident.anomalies]
@@ -143,12 +148,30 @@ def _related_services(
             (*(it.service for it in suspects), incident.subject, *(it.service for it in signals))
         )
     )
+    proxies, elsewhere = _shared_proxies(found, manifest, groups)
     for caller in found:
         callees = dict.fromkeys(it.callee for it in manifest.call if it.caller == caller)
-        found += [it for it in callees if it not in found]
+        skipped = elsewhere if caller in proxies else ()
+        found += [it for it in callees if it not in found and it not in skipped]
+    found += [it for it in proxies if it not in found]
     known = [str(it.name) for it in manifest.service]
     # An incident about users or a machine may name no service, and then any service may matter.
     return [it for it in found if it in known] or known
+
+
+def _shared_proxies(
+    affected: Sequence[str], manifest: Manifest, groups: Mapping[str, str]
+) -> tuple[list[ServiceName], set[ServiceName]]:
+    """Return the entry points in front of the affected projects, and the backends of all other projects."""
+    backends = {it.name for it in manifest.service if it.kind == "http" and it.name in groups}
+    entries = {it.name for it in manifest.service}
+    entries -= {it.callee for it in manifest.call if it.caller in entries}
+    located = [it for it in affected if it in groups and it not in entries]
+    above = {caller for it in located for caller in manifest.callers_of(it)}
+    projects = {groups[it] for it in located}
+    in_front = {it.caller for it in manifest.call if it.callee in backends}
+    proxies = (it for it in above & entries if it in in_front and groups.get(it) not in projects)
+    return sorted(proxies), {it for it in backends - above if groups[it] not in projects}
 
 
 def cited_changes(incident: IncidentLifecycleState, f: int) -> list[str]:

@@ -98,6 +98,7 @@ class ContainerObserver(Observer):
         found = [self._parts(service, it, known, context) for service, it in self._readings.items()]
         return PartsReading(
             parts=tuple(part for it in found for part in it.parts),
+            groups={service: it.change_group for service, it in self._bindings.items()},
             removed=tuple(key for it in found for key in it.removed),
             unreadable=(
                 *(text for it in found for text in it.unreadable),

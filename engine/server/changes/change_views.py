@@ -89,6 +89,7 @@ class ChangeViews:
             unreadable=unreadable,
             comparisons=self.comparisons(),
             compared={it.service: it.compared for it in states},
+            groups={it.service: it.group for it in states if it.group},
             host_compared={it.node: it.compared for it in reports.current_reports(now_ms)},
         )
 
