@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.topology.proxy.container_records import ContainerHealth, ContainerRecord, ContainerState
+from engine.core.lifecycle import ContainerHealth
+from engine.topology.proxy.container_records import ContainerRecord, ContainerState
 from engine.topology.proxy.model import Address
 from engine.walk.model import WalkedService
 

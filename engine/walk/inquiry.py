@@ -463,7 +463,11 @@ class Inquiry:
             if is_missing and (lost := self._why_no_socket(caller, server, address)):
                 return replace(lost, services=tuple(dict.fromkeys((*lost.services, *involved))))
             summary = f"{server.name} should listen on {name}, but accepts no connection."
-            return self.ask(server.name) or _no_listener(subject, summary, involved)
+            idle = _no_listener(subject, summary, involved)
+            # The machine's own list of sockets has none of a container.
+            return self.ask(server.name) or (
+                replace(idle, next_command=server.log_command) if server.records else idle
+            )
         if not is_local(address):
             summary = f"{caller} cannot connect to {name} ({os.strerror(number or 0).lower()})."
             return Cause(

@@ -13,8 +13,9 @@ from engine.checks.model import Check, CheckedObject
 from engine.checks.sites import catalogue, walk_causes
 from engine.checks.sites.targets import PageTarget
 from engine.core.integrations import ExtensionPoint
+from engine.core.lifecycle import ContainerHealth
 from engine.core.net.host_names import is_address
-from engine.topology.proxy.container_records import ContainerHealth, ContainerRecord
+from engine.topology.proxy.container_records import ContainerRecord
 from engine.topology.proxy.model import LabelProblem, ProxyConfig
 from engine.walk.addresses import parsed
 from engine.walk.container_causes import absence, label_text
@@ -135,7 +136,7 @@ class ContainerRoutes:
         return Cause(True, subject, text, services=names, is_new=True, check=check.id)
 
     def _no_route(self, reason: str) -> str:
-        return f"{self.page.site.proxy} has no route for {self.page.site.name}, because {reason}."
+        return f"{reason[0].upper()}{reason[1:]}, so {self.page.site.proxy} has no route."
 
     def _wrong_label(self, record: ContainerRecord, problem: LabelProblem) -> Cause:
         reason = f"{label_text(record, problem.label)} {problem.text}"

@@ -9,6 +9,7 @@ from engine.agents.changes.siblings import fails_alike, serves_well, unchanged_s
 from engine.changes.model import ChangeReadings
 from engine.changes.verdicts.blame import SETTINGS_KINDS
 from engine.changes.verdicts.rules import START_MS
+from engine.checks.sites.catalogue import BROKEN_HEALTH_CHECK, DEFINITION_CHECKS, WRONG_ADDRESS
 from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import ChangeKind, FaultKind, ServiceName, SignalKind
 from engine.diagnosis.timing import LEAD_MS
@@ -24,6 +25,7 @@ from engine.telemetry.sliding_window import SlidingWindow
 RECENT_MS = 20_000
 EFFECT_ONSET_MS = 30_000
 """A finding that begins later after a deployment's restart is not put down to the deployment."""
+WALKED_ONSET_MS = 90_000
 SIMULTANEOUS_MS = 20_000
 """Deployments of neighbouring services that are this close together cannot be told apart by time."""
 _MEMORY_CAUSE = "memory-used-up"
@@ -177,6 +179,11 @@ def _concerns(finding: TrackedFinding, services: set[ServiceName], window: Slidi
 
 def _is_effect(finding: TrackedFinding, readings: ChangeReadings, *, is_settings: bool) -> bool:
     check = finding.check.id
+    if finding.check in DEFINITION_CHECKS:
+        is_possible = is_settings or finding.check in (BROKEN_HEALTH_CHECK, WRONG_ADDRESS)
+        # A walk follows the probe that fails, which may wait for the container's start.
+        is_next = readings.started_ms <= finding.onset_ms <= readings.settled_ms + WALKED_ONSET_MS
+        return is_possible and is_next and finding.service == readings.service
     is_own = finding.service == readings.service or check != "datastore.read_only"
     is_plausible = (is_settings and is_own and check in _SETTINGS_CHECKS) or (
         check == _WORKER_CHECK and finding.service != readings.service

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from engine.core.lifecycle import ContainerHealth
 from engine.integrations.docker.compose_files import DefinedService
 from engine.integrations.docker.state import (
     ONE_OFF,
@@ -20,7 +21,6 @@ from engine.integrations.docker.state import (
 from engine.topology.mentions import mentioned_addresses
 from engine.topology.proxy.container_records import (
     HOST_NETWORK,
-    ContainerHealth,
     ContainerMount,
     ContainerRecord,
     ContainerState,

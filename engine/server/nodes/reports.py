@@ -5,6 +5,7 @@ because each receiver converts the times to its own clock.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import takewhile
 from typing import Annotated
 
 import msgspec
@@ -67,6 +68,8 @@ STATUS_WITH_REPLICAS = 127
 
 Nodes are upgraded before the engine, and an older engine rejects a status with that field.
 """
+STATUS_WITH_HEALTH = 126
+"""The number of a further such frame, which also has the health of containers."""
 MAX_REPORT_ITEMS = 4_096
 """Maximum number of observations, of samples, and of spans in one report."""
 JUMP_MS = 2_000
@@ -101,10 +104,15 @@ def _frames(seen: Observation) -> Iterator[tuple[int, bytes]]:
         yield _NUMBER[type(seen)], encode(seen)
         return
     plain = msgspec.msgpack.decode(encode(seen))
-    replicas = [it.pop("replicas") for it in plain["status"]["services"]]
+    services = plain["status"]["services"]
+    health = [(it["life"] or {}).pop("health", "") for it in services]
+    with_replicas = msgspec.msgpack.encode(plain)
+    replicas = [it.pop("replicas") for it in services]
     yield _NUMBER[StatusObservation], msgspec.msgpack.encode(plain)
     if any(replicas):
-        yield STATUS_WITH_REPLICAS, encode(seen)
+        yield STATUS_WITH_REPLICAS, with_replicas
+    if any(health):
+        yield STATUS_WITH_HEALTH, encode(seen)
 
 
 def signed_report(report: NodeTelemetryReport, signer: Signer) -> bytes:
@@ -239,11 +247,13 @@ def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation
 
 def _observations(frames: Sequence[tuple[int, bytes]]) -> Iterator[Observation]:
     for at, (number, data) in enumerate(frames):
-        following = frames[at + 1] if at + 1 < len(frames) else (0, b"")
-        is_replaced = number == _NUMBER[StatusObservation] and following[0] == STATUS_WITH_REPLICAS
+        following = frames[at + 1 : at + 3] if number == _NUMBER[StatusObservation] else ()
+        fuller = list(
+            takewhile(lambda it: it[0] in (STATUS_WITH_REPLICAS, STATUS_WITH_HEALTH), following)
+        )
         if 0 <= number < len(KINDS):  # Skip types added by later releases.
             try:
-                yield _readers[number](following[1] if is_replaced else data)
+                yield _readers[number](fuller[-1][1] if fuller else data)
             except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
                 raise Malformed(f"invalid observation: {error}") from None
 

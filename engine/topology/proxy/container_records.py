@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from engine.core.lifecycle import ContainerHealth
 from engine.topology.proxy.model import Address
 
 HOST_NETWORK = "host"
@@ -22,15 +23,6 @@ class ContainerState(StrEnum):
     CREATED = "was created, but never started"
     MISSING = "does not exist"
     """Its project defines the service, which has no container."""
-
-
-class ContainerHealth(StrEnum):
-    """The result of a container's own health check."""
-
-    NONE = ""
-    STARTING = "starting"
-    HEALTHY = "healthy"
-    UNHEALTHY = "unhealthy"
 
 
 class NetworkLink(NamedTuple):
