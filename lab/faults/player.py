@@ -282,6 +282,7 @@ class ContainerPlayer(_BasePlayer):
 
     def _attempt(self, change: ContainerChange, undo: ExitStack) -> Attempt:
         host, fault = self._host, change.fault
+        former = host.aliases()  # A container that has exited has no address.
         try:
             changed = host.inject(change, undo)
         except NotApplicable as error:
@@ -298,9 +299,8 @@ class ContainerPlayer(_BasePlayer):
         unhealthy = host.unhealthy()
         attempt = self._inspected(Attempt(fault, failed, touched_units=tuple(sorted(changed))))
         unhealthy |= host.unhealthy()
-        return replace(
-            attempt, unhealthy_units=tuple(sorted(unhealthy)), unit_aliases=host.aliases()
-        )
+        aliases = {key: tuple(sorted({*it, *former[key]})) for key, it in host.aliases().items()}
+        return replace(attempt, unhealthy_units=tuple(sorted(unhealthy)), unit_aliases=aliases)
 
     def _recover(self, fault: Fault) -> None:
         host, when = self._host, f"after undoing `{fault.label}`"

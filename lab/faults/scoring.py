@@ -48,7 +48,7 @@ DIRECT_EFFECTS: dict[Action, str] = {
 _NEVER_GENERATED = (
     r"firewall|out of memory|memory limit|is full|expired|new image|external dependency"
 )
-_EXIT = r"crash|not running|has exited|restarting|restart loop|(?:is|was) stopped"
+_EXIT = r"crash|not running|has exited|(?:is|keeps) restarting|restart loop|(?:is|was) stopped"
 _NO_START = rf"{_EXIT}|\bexit|\bstart|{_CONNECTION}|{_ROUTE}"
 _CRASH = re.compile(r"crashed|not running|has exited", re.IGNORECASE)
 _FILE = re.compile(r"(?<![\w./-])/(?:etc|home|opt|root|srv|usr|var(?!/run/))/")
@@ -257,10 +257,7 @@ def _fits_container_fault(text: str, claims: str, attempt: Attempt) -> bool:
     """Check whether a cause names the changed thing, or a direct effect on a changed service."""
 
     def named(units: Sequence[str]) -> set[str]:
-        aliases = attempt.unit_aliases
-        return {
-            it for it in units if any(names_unit(text, to) for to in (it, *aliases.get(it, ())))
-        }
+        return {it for it in units if _names_service(text, it, attempt.unit_aliases.get(it, ()))}
 
     changed, down = named(attempt.touched_units), named(attempt.down_units)
     unhealthy = named(attempt.unhealthy_units)
@@ -275,6 +272,12 @@ def _fits_container_fault(text: str, claims: str, attempt: Attempt) -> bool:
     effects += [_NO_START] if changed & down else []
     effects += ["health|starting"] if changed & unhealthy else []
     return bool(changed and re.search("|".join(effects), text, re.IGNORECASE))
+
+
+def _names_service(text: str, key: str, aliases: Sequence[str]) -> bool:
+    """Check whether ``text`` names a Compose service. Within its project, the short name will do."""
+    project, _, name = key.rpartition("-")
+    return any(names_unit(text, it) for it in (key, *aliases, *([name] if project in text else [])))
 
 
 def false_alarms(healthy: Inspection, known_problems: Sequence[str]) -> list[str]:

@@ -141,6 +141,7 @@ def test_services_and_ordinary_words_name_no_fault() -> None:
         (HOST, "shop-app-1 has exited with code 1.", False, True),
         (HOST, "shop-app-1 is unhealthy, so it has no route.", False, True),
         (HOST, "shop-db-1 is not running.", True, True),
+        (HOST, "shop-job-1 cannot connect to app:3000.", False, False),
         (HOST, "blog-app-1 cannot connect to its database.", False, True),
         (HOST, "shop-app-1 lacks /usr/sbin/sendmail.", False, True),
         (HOST, "A firewall blocks db-v2.", False, True),
