@@ -173,8 +173,11 @@ class DockerHost:
         services = [self.services[it] for it in sorted(keys)]
         for project, member in {it.project: it for it in services}.items():
             names = (it.name for it in services if it.project == project)
-            options = ("-d", "--no-deps", "--force-recreate", "--pull=never", *STOP_TIMEOUT)
+            # `up -d` would wait for dependencies, and `--no-deps` would drop them from the labels.
+            options = ("--no-start", "--force-recreate", "--pull=never", *STOP_TIMEOUT)
             _compose(member, "up", *options, *names, check=check)
+        if created := _docker("ps", "-aq", "--filter=status=created").split():
+            _docker("start", *reversed(created), check=check)  # Dependencies are created first.
 
     def inject(self, change: ContainerChange, undo: ExitStack) -> set[str]:
         """Inject a fault, push the steps that undo it on ``undo``, and return the changed services.
