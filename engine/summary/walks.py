@@ -145,8 +145,14 @@ def _stored_text(summary: IncidentSummary) -> list[str]:
 
 def _additions(walk: RequestWalk, summary: IncidentSummary, *, is_brief: bool = False) -> list[str]:
     found, stated = walk.cause, summary.cause
-    if found is None or (stated and stated.finding and stated.finding.check == found.check):
+    if found is None:
         return []
+    if stated and stated.finding and stated.finding.check == found.check:
+        return (
+            [found.evidence]
+            if found.evidence and stated.finding.summary.rstrip(".") == found.statement.rstrip(".")
+            else []
+        )
     is_in_headline = stated is None and summary.finding and summary.finding.check == found.check
     if (summary.suspects and summary.suspects[0].walked is not None) or (
         is_in_headline and is_brief

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from engine.checks.collector import RequestChain
 from engine.checks.model import CheckFinding, FindingSeverity
-from engine.checks.sites.catalogue import WALK_CHECKS
+from engine.checks.sites.catalogue import DEFINITION_CHECKS, STALE_ADDRESS, WALK_CHECKS
 from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.core.installation import COMMAND
 from engine.topology.model import SystemMap
@@ -59,7 +59,10 @@ def _findings(walks: Sequence[Walk], chains: Sequence[RequestChain]) -> Iterator
                 check=cause.check,
                 severity=FindingSeverity.CRITICAL,
                 object=cause.object,
-                summary=cause.summary,
+                # The files and lines would push the cause out of a headline.
+                summary=cause.statement
+                if kind in (*DEFINITION_CHECKS, STALE_ADDRESS)
+                else cause.summary,
                 next_command=f"{COMMAND} inspect {shlex.quote(walk.target)}",
                 service=service,
                 affected=tuple(it for it in affected if it != service),

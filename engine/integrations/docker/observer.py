@@ -17,7 +17,7 @@ from engine.integrations.docker.container_data import (
 )
 from engine.integrations.docker.images import inspect_image, keep_image
 from engine.integrations.docker.mounted_files import Known, MountedFiles
-from engine.integrations.docker.parts import parts_of
+from engine.integrations.docker.parts import DEFINITION, parts_of
 from engine.integrations.docker.read import inspect_in_full, is_local, list_containers
 from engine.integrations.docker.replicas import current
 from engine.integrations.docker.source_lines import (
@@ -147,6 +147,8 @@ class ContainerObserver(Observer):
         files = project_files(newest.labels, self._reader) if self._is_local else {}
         parts: list[Part] = []
         for index, part in enumerate(states[-1][1]):
+            if part.name == DEFINITION and newest.is_held_back and part.key in known:
+                continue  # Compose connects the further networks after it has created the container.
             same = [it for it, own in states if own[index].content == part.content]
             is_loaded = len(same) == len(states) and not all(it.is_held_back for it in same)
             dated = replace(part, changed_ms=unix_ms(same[0].created), is_loaded=is_loaded)
