@@ -3,6 +3,8 @@
 import asyncio
 import io
 import json
+import os
+import shutil
 import subprocess
 import tarfile
 import tempfile
@@ -24,7 +26,6 @@ from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.images import KEPT_IMAGES, KEPT_REPOSITORY, copy_name
 from engine.integrations.docker.observer import ContainerObserver
 from engine.integrations.docker.restorer import ContainerRestorer
-from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.restorer import PartChange
 from engine.platforms.tools import ActionRefusedError
@@ -318,16 +319,28 @@ def runs_only(project: Site, tag: str) -> bool:
     return found == {f"shop-web-{it + 1} running shop/web:{tag}" for it in range(2)}
 
 
+def intercept_docker(site: Site, monkeypatch: pytest.MonkeyPatch, cases: str) -> None:
+    """Run the shell ``cases`` on the arguments of each ``docker`` command, before the real one."""
+    tool = site.folder / "bin/docker"
+    tool.parent.mkdir()
+    tool.write_text(
+        f'#!/bin/sh\n(cd {site.folder}; case "$*" in {cases};; esac) || exit\n'
+        f'exec {shutil.which("docker")} "$@"\n'
+    )
+    tool.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tool.parent), prepend=os.pathsep)
+
+
 @pytest.mark.parametrize("is_large", [False, True])
 def test_files_outside_the_volumes_are_saved(project, monkeypatch, is_large):
-    docker, run, commands = partial(project.machine.run, "docker"), tools.run, []
+    docker = partial(project.machine.run, "docker")
     changes = bad_release(project)
     docker("exec", "shop-web-2", "sh", "-c", "echo upload >/photo")
     clean, written = (
         copy_name(it, project.inspect(it, "{{.Id}}")) for it in ("shop-web-1", "shop-web-2")
     )
     volumes = docker("volume", "ls", "--quiet")
-    monkeypatch.setattr(tools, "run", lambda argv, *it: commands.append(argv[1]) or run(argv, *it))
+    intercept_docker(project, monkeypatch, "start* | diff* | commit*) echo $1 >>commands")
     if is_large:
         monkeypatch.setattr(writable_layer, "MAX_ARCHIVE_BYTES", 512)
 
@@ -341,12 +354,13 @@ def test_files_outside_the_volumes_are_saved(project, monkeypatch, is_large):
     with tarfile.open(fileobj=io.BytesIO(exported)) as files:
         assert files.extractfile("photo").read() == b"upload\n"
     is_committed = is_large or "overlay2" not in docker("info", "--format={{.Driver}}")
-    assert {"diff", "commit"} & {*commands} == ({"commit"} if is_committed else set())
+    commands = (project.folder / "commands").read_text().split()
+    assert commands == ["start", *["commit", "commit"] * is_committed, "start"]
     assert bool(docker("images", "--quiet", clean)) == is_committed
 
 
 @pytest.mark.parametrize("tag", ["1.0", "1.1"])
-@pytest.mark.parametrize("step", ["save_files", "_has_started"])
+@pytest.mark.parametrize("step", ["save_layer", "_has_started"])
 def test_a_deployment_during_the_undo_succeeds_and_stops_it(project, monkeypatch, step, tag):
     changes, original = bad_release(project), getattr(recreate, step)
 
@@ -361,11 +375,46 @@ def test_a_deployment_during_the_undo_succeeds_and_stops_it(project, monkeypatch
     assert runs_only(project, tag)
 
 
-def test_a_container_whose_files_cannot_be_saved_runs_again(project, monkeypatch):
-    monkeypatch.setattr(recreate, "save_files", lambda *_: asyncio.sleep(0, "no space left"))
+@pytest.mark.parametrize("tag", ["1.0", "1.1"])
+def test_a_deployment_during_the_commit_has_no_name_conflict(project, monkeypatch, tag):
+    changes = bad_release(project)
+    up = f"TAG={tag} {' '.join(compose_tool())} up --detach --no-deps web && touch deployed"
+    intercept_docker(project, monkeypatch, f"cp*) exit 1;; commit*) {up}")
 
-    assert "could not be saved: no space left" in project.restore(bad_release(project))
-    assert runs_only(project, "1.1")
+    assert "somebody deployed" in project.restore(changes)
+    assert (project.folder / "deployed").exists()
+    assert runs_only(project, tag)
+
+
+def test_a_full_disk_keeps_the_old_containers_and_runs_the_good_release(project, monkeypatch):
+    changes = bad_release(project)
+    intercept_docker(project, monkeypatch, "cp* | commit*) echo no space left >&2; exit 1")
+
+    message = project.restore(changes)
+
+    assert "the old container was kept: no space left" in message
+    assert project.inspect("shop-web-1", "{{.State.Status}}") == "exited"
+    project.machine.run("sh", "-ec", " && ".join(message.split("`")[1::2]))
+    assert runs_only(project, "1.0")
+
+
+@pytest.mark.parametrize("is_deployed", [False, True])
+def test_a_failed_swap_removes_the_old_container_only_for_a_third_one(
+    project, monkeypatch, is_deployed
+):
+    changes, old = bad_release(project), project.inspect("shop-web-2", "{{.Id}}")
+    monkeypatch.setattr(recreate, "save_layer", lambda *_: asyncio.sleep(0, result=True))
+    third = 'rename*" shop-web-2") docker create --name=shop-web-2 shop/web:1.0'
+    cases = third if is_deployed else "start* | rm*) exit 1"
+    with monkeypatch.context() as patch:
+        intercept_docker(project, patch, f'*" {old}"*) ;; {cases}')
+        assert "was not replaced" in project.restore(changes)
+
+    state = project.machine.run(
+        "docker", "ps", "-a", f"--filter=id={old}", "--format={{.Names}} {{.State}}"
+    )
+    project.machine.run("docker", "rm", "--force", "shop-web-2")
+    assert state == ("" if is_deployed else "shop-web-2 running")
 
 
 def test_an_interrupted_undo_leaves_no_stopped_or_temporary_container(project, monkeypatch):

@@ -51,8 +51,13 @@ from engine.integrations.docker.state import (
     matching_container_ids,
     sharing_network,
 )
-from engine.integrations.docker.swap import swap
-from engine.integrations.docker.writable_layer import COPY_TIMEOUT_S, list_files, save_files
+from engine.integrations.docker.swap import Successor, SwapResult, deployed_meanwhile, swap
+from engine.integrations.docker.writable_layer import (
+    COPY_TIMEOUT_S,
+    list_files,
+    save_files,
+    save_layer,
+)
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.observed_state import StateUnavailableError
@@ -189,22 +194,31 @@ async def replace_containers(
         ActionRefusedError: The container that an earlier undo kept cannot be saved.
         StateUnavailableError: Docker does not respond.
     """
-    waiting = sorted(replicas, key=lambda it: (it.container.is_serving, it.container.name))
-    deadline = time.monotonic() + MAX_READY_WAIT_S
+    waiting = sorted(replicas, key=lambda it: (it.container.is_serving, -_number(it.container)))
     for replica in waiting:
         if PROJECT not in replica.container.labels:
             await _retire_kept_container(name_of(replica.inspected), context.folder)
-    known = {each for it in replicas for each in (it.container.id, *it.known_ids)}
     context.begin()
+    results: list[str] = []
+    deadline = time.monotonic() + MAX_READY_WAIT_S
+    known = {each for it in waiting for each in (it.container.id, *it.known_ids)}
     while waiting:
         step = _Replacement(waiting.pop(0), wanted, known, context)
-        if failure := await step.run():
-            return failure
-        known.add(step.new_id)
+        result = await step.run()
+        results += result
+        if result.failure:
+            break
+        known.add(step.new.id)
         is_next_serving = bool(waiting) and waiting[0].container.is_serving
-        if is_next_serving and not await _has_started(step.new_id, deadline):
-            return f"the new {step.name} exited, so the other replicas were kept"
-    return ""
+        if is_next_serving and not await _has_started(step.new.id, deadline):
+            results.append(f"the new {step.name} exited, so the other replicas were kept")
+            break
+    return "; ".join(filter(None, results))
+
+
+def _number(container: DockerContainer) -> int:
+    number = container.labels.get("com.docker.compose.container-number", "")
+    return int(number) if number.isdecimal() else 0
 
 
 async def create_container(name: str, requests: Creation) -> api.ApiResponse:
@@ -226,7 +240,7 @@ async def create_container(name: str, requests: Creation) -> api.ApiResponse:
 class _Replacement:
     """The replacement of one container.
 
-    During the slow steps, stopping and saving, the container keeps its name and has no successor.
+    While it is stopped and its layer is copied, the container keeps its name and has no successor.
     A ``docker compose up`` in that time therefore works as usual.
     """
 
@@ -236,34 +250,31 @@ class _Replacement:
         self._replica, self._old = replica, replica.container
         self._wanted, self._known, self._context = wanted, known, context
         self._stop_s = SWAP_TIMEOUT_S + max(0, self._old.config.stop_timeout or 0)
-        self.name, self.new_id = name_of(replica.inspected), ""
+        self.name, self.new = name_of(replica.inspected), Successor()
 
-    async def run(self) -> str:
-        """Replace the container. Return why that failed, or an empty string."""
-        deployed = f"somebody deployed {self.name} meanwhile, so the undo stopped"
+    async def run(self) -> SwapResult:
+        """Replace the container."""
+        deployed = deployed_meanwhile(self.name)
         present = await self._containers()
         if self._old.id not in present or present.keys() - self._known:
             return deployed
-        timeout_s = self._stop_s + 3 * (COPY_TIMEOUT_S + SWAP_TIMEOUT_S)
+        timeout_s = self._stop_s + 4 * (COPY_TIMEOUT_S + SWAP_TIMEOUT_S)
         try:
-            failure = await swap(self._old, self.name, self._prepare, timeout_s, self._context)
+            result = await swap(self._old, self.name, self._prepare, timeout_s, self._context)
         except ActionRefusedError as error:
-            return f"{self.name} was not replaced: {error}"
-        return failure if self.new_id else deployed
+            return SwapResult(f"{self.name} was not replaced: {error}")
+        return result if self.new.id else deployed
 
-    async def _prepare(self, temporary_name: str) -> str:
-        """Stop and save the container, and return the ID of its successor, or "" after a deployment."""
+    async def _prepare(self, temporary_name: str) -> Successor:
+        """Stop and save the container, and return its successor, which is empty after a deployment."""
         replica, wanted = self._replica, self._wanted
         why = (await tools.run(("docker", "stop", self._old.id), self._stop_s)).why
         if why and await inspect_containers((self._old.id,)):
             raise ActionRefusedError(why)
-        if not why and PROJECT in self._old.labels:
-            why = await save_files(replica.inspected, self.name, self._context.folder)
+        needs_commit = not why and PROJECT in self._old.labels and not await self._save()
         is_named = (await inspect_image(wanted.image_name) or {}).get("Id") == wanted.image_id
         if await self._yield_to_deployment():
-            return ""
-        if why:
-            raise ActionRefusedError(f"its files could not be saved: {why}")
+            return Successor()
         image = wanted.image_name if is_named else wanted.image_id
         requests = creation(
             replica.inspected, replica.spec, wanted, image, replica.returning_volumes
@@ -271,8 +282,20 @@ class _Replacement:
         created = await create_container(temporary_name, requests)
         if created.message:
             raise ActionRefusedError(created.message)
-        self.new_id = created.id
-        return created.id
+        self.new = Successor(created.id, needs_commit)
+        return self.new
+
+    async def _save(self) -> bool:
+        """Save the files unless that keeps the service down. Return whether they are safe.
+
+        Compose keeps the containers with the lowest numbers, and fails if two of those have the same
+        number. A replica is therefore committed in advance while a higher one runs.
+        """
+        arguments = (self._replica.inspected, self.name, self._context.folder)
+        present = (await self._containers()).values()
+        if any(it.alive and _number(it) > _number(self._old) for it in present):
+            return not await save_files(*arguments)
+        return await save_layer(*arguments)
 
     async def _yield_to_deployment(self) -> bool:
         """Check whether somebody has deployed. Start the stopped container unless they replace it."""

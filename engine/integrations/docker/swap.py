@@ -7,41 +7,75 @@ import asyncio
 import os
 import tempfile
 from collections.abc import Awaitable, Callable
+from typing import NamedTuple
 
+from engine.integrations.docker.images import copy_name
 from engine.integrations.docker.state import ID_DIGITS, PROJECT, REPLACED_SUFFIX, DockerContainer
+from engine.integrations.docker.writable_layer import COPY_TIMEOUT_S
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 
 _SWAP = """
-old=$1 name=$2 temporary=$3 aside=$4 is_kept=$5
+old=$1 name=$2 temporary=$3 aside=$4 is_kept=$5 copy=$7 copy_s=$8
+exists() { docker container inspect "$1" >/dev/null 2>&1; }
 exec 3<>"$6" <"$6" 3>&-
-read -r new || { docker rm "$temporary"; docker stop "$old"; docker start "$old"; exit 1; }
+read -r new is_unsaved || { docker rm "$temporary"; docker stop "$old"; docker start "$old"; exit 1; }
 [ "$new" ] || exit 0
-if docker rename "$old" "$aside" && docker rename "$new" "$name" && docker start "$new"; then
+if [ "$is_unsaved" ]; then
+  if docker start "$new"; then
+    timeout "$copy_s" docker commit "$old" "$copy" && exists "$new" && docker rm "$old"
+    exists "$new" || exit 5
+    if exists "$old"; then docker update --restart=no "$old"; exit 4; fi
+    docker rename "$new" "$name"; exit 0
+  fi
+elif docker rename "$old" "$aside" && docker rename "$new" "$name" && docker start "$new"; then
   if [ "$is_kept" ]; then docker update --restart=no "$old"; exit 0; fi
   docker rm --force "$old" || exit 3
-else
-  docker rm "$new"; docker rename "$old" "$name"
-  if [ "$is_kept" ] || [ -z "$(docker ps --all --quiet --filter "name=$aside")" ]; then docker start "$old"
-  else docker rm "$old"; fi
-  exit 1
+  exit 0
 fi
+docker rm "$new" || docker rename "$new" "$temporary"
+[ "$is_unsaved" ] || docker rename "$old" "$name"
+case $(docker container inspect --format '{{.Name}} {{.Id}}' "$name") in
+  *" $old" | *" $new") ;;
+  "/$name "* | "$name "*) [ "$is_kept" ] || { docker rm "$old"; exit 1; } ;;
+esac
+docker start "$old"
+exit 1
 """
-"""Waits for the ID of the new container. If the pipe closes instead, the old one is started again."""
-_NOT_REMOVED = 3
+"""Waits for the ID of the new container. If the pipe closes instead, the old one is started again.
+
+An unsaved container keeps its name until it is committed. Compose removes a surplus container while
+it recreates the other one, and a running container would release the name too late.
+"""
+_NOT_REMOVED, _NOT_SAVED, _DEPLOYED = 3, 4, 5
+
+
+class Successor(NamedTuple):
+    """A created container. An empty ID means that nothing is to be replaced."""
+
+    id: str = ""
+    needs_commit: bool = False
+    """Whether the files of the old container are still unsaved."""
+
+
+class SwapResult(NamedTuple):
+    """Why a container was not replaced, or what the user must do although it was."""
+
+    failure: str = ""
+    leftover: str = ""
 
 
 async def swap(
     old: DockerContainer,
     name: str,
-    prepare: Callable[[str], Awaitable[str]],
+    prepare: Callable[[str], Awaitable[Successor]],
     timeout_s: float,
     context: ActionContext,
-) -> str:
-    """Start a new container under the name of ``old``. Return why that failed, or an empty string.
+) -> SwapResult:
+    """Start a new container under the name of ``old``.
 
-    ``prepare`` stops ``old``, creates a container with the given name and returns its ID, or an
-    empty string to leave everything as it is. If it raises an error, ``old`` is started again.
+    ``prepare`` stops ``old``, creates a container with the given name and returns it. If it raises
+    an error, ``old`` is started again.
     A plain container is kept. Compose would count a kept one as a replica, so that is removed.
     """
     is_kept = PROJECT not in old.labels
@@ -52,11 +86,13 @@ async def swap(
         os.mkfifo(path := f"{folder}/pipe")
         pipe = os.open(path, os.O_RDWR)
         argv = ("sh", "-c", _SWAP, "sh", old.id, name, temporary, aside, "yes" * is_kept, path)
-        script = asyncio.create_task(tools.run(argv, timeout_s, context.begun))
+        commit = (copy_name(name, old.id), f"{COPY_TIMEOUT_S:.0f}")
+        script = asyncio.create_task(tools.run((*argv, *commit), timeout_s, context.begun))
         try:
             await asyncio.sleep(0)  # The script must run before the container is stopped.
             if not script.done():
-                os.write(pipe, f"{await prepare(temporary)}\n".encode())
+                new = await prepare(temporary)
+                os.write(pipe, f"{new.id} {'yes' * new.needs_commit}\n".encode())
             result = await script
         except asyncio.CancelledError:
             script.cancel()
@@ -65,5 +101,20 @@ async def swap(
             os.close(pipe)
             await asyncio.gather(script, return_exceptions=True)
     if result.code == _NOT_REMOVED:
-        return f"{name} was replaced, but run `docker rm {aside}` before you deploy: {result.why}"
-    return f"{name} was not replaced: {result.why}" if result.code else ""
+        return SwapResult(
+            leftover=f"{name} was replaced, but run `docker rm {aside}` before you deploy: {result.why}"
+        )
+    if result.code == _NOT_SAVED:
+        return SwapResult(
+            leftover=f"{name} was replaced, but the old container was kept: {result.why}. "
+            "Before you deploy, copy the files that you need and run "
+            f"`docker rm {old.id[:ID_DIGITS]} && docker rename {temporary} {name}`"
+        )
+    if result.code == _DEPLOYED:
+        return deployed_meanwhile(name)
+    return SwapResult(f"{name} was not replaced: {result.why}" if result.code else "")
+
+
+def deployed_meanwhile(name: str) -> SwapResult:
+    """Return the result of a replacement that a deployment has interrupted."""
+    return SwapResult(f"somebody deployed {name} meanwhile, so the undo stopped")

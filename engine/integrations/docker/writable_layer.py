@@ -8,6 +8,7 @@ import asyncio
 import posixpath
 import tarfile
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 from engine.integrations.docker import api
@@ -17,6 +18,7 @@ from engine.integrations.docker.inventory import OWN_LABEL
 from engine.integrations.docker.spec import Json
 from engine.integrations.docker.state import ONE_OFF, PROJECT
 from engine.platforms import tools
+from engine.platforms.observed_state import StateUnavailableError
 
 COPY_TIMEOUT_S = 120.0
 """Time for one step of saving the files of a container."""
@@ -30,17 +32,30 @@ docker rm --volumes "$1"; exit $code
 """The only volumes of the temporary container are those that Docker has just created for it."""
 
 
+async def save_layer(container: Json, name: str, folder: Path) -> bool:
+    """Save a stopped container's files as an image, if that is fast. Return whether they are safe."""
+    with (
+        suppress(OSError, StateUnavailableError),
+        tempfile.NamedTemporaryFile(dir=folder, prefix="layer-") as archive,
+    ):
+        if (listing := await _export(container, archive.name)) is None:
+            return False
+        if not written_files(listing, container):
+            return True
+        importing = ("docker", "import", archive.name, copy_name(name, container["Id"]))
+        return not (await tools.run(importing, COPY_TIMEOUT_S)).code
+    return False
+
+
 async def save_files(container: Json, name: str, folder: Path) -> str:
     """Save a stopped container's files as an image. Return why that failed, or an empty string."""
+    if await save_layer(container, name, folder):
+        return ""
     copy = copy_name(name, container["Id"])
-    with tempfile.NamedTemporaryFile(dir=folder, prefix="layer-") as archive:
-        listing = await _export(container, archive.name)
-        if listing is not None and not written_files(listing, container):
-            return ""
-        importing = ("docker", "import", archive.name, copy)
-        if listing is not None and not (await tools.run(importing, COPY_TIMEOUT_S)).code:
-            return ""
-    return (await tools.run(("docker", "commit", container["Id"], copy), COPY_TIMEOUT_S)).why
+    try:
+        return (await tools.run(("docker", "commit", container["Id"], copy), COPY_TIMEOUT_S)).why
+    except StateUnavailableError as error:
+        return str(error)
 
 
 async def list_files(container: Json) -> str:
