@@ -174,7 +174,8 @@ def as_one_change(edit: Sequence[ShownChange]) -> ShownChange:
     if not edit[1:]:
         return worst
     services = dict.fromkeys(it.label for it in (worst, *edit))
-    summary = " ".join(dict.fromkeys(it.summary for it in (worst, *edit)))
+    *earlier, last = dict.fromkeys(it.summary for it in (worst, *edit))
+    summary = " ".join((*(f"{it.rstrip('.')}." for it in earlier), last))
     return replace(worst, service=", ".join(services), shared_name="", summary=summary)
 
 

@@ -149,11 +149,11 @@ def _at_runtime(service: Service, peers: Sequence[str]) -> Iterator[ContainerCha
         for name in sorted(used):
             fault = _fault("duplicate", service, f"{name} on {network}", _word(SECOND_OWNER))
             yield ContainerChange(fault, network=network, name=name)
-    for it in service.volumes:
-        names = [_word(name) for name in (it.name, it.source, it.destination)]
+    for volume in service.volumes:
+        names = [_word(name) for name in (volume.name, volume.source, volume.destination)]
         owner = _word(str(OTHER_ID))
-        yield ContainerChange(_fault("owner", service, it.name, *names, owner), volume=it)
-        yield ContainerChange(_fault("mode", service, it.name, *names), volume=it)
+        yield ContainerChange(_fault("owner", service, volume.name, *names, owner), volume=volume)
+        yield ContainerChange(_fault("mode", service, volume.name, *names), volume=volume)
 
 
 class _Node(msgspec.Struct, frozen=True):

@@ -94,7 +94,7 @@ class Container(_Record, frozen=True):
             tuple(sorted(self.network_settings.networks)),
             tuple(Volume(it.name, it.source, it.destination) for it in self.mounts if it.name),
             tuple(self.config.cmd or ()),
-            dict(it.partition("=")[::2] for it in self.config.env or ()),
+            {it.partition("=")[0]: it.partition("=")[2] for it in self.config.env or ()},
             _is_listening(self.state.pid),
         )
 
