@@ -61,6 +61,7 @@ class Hosts(MemoryBus):
         return paths
 
     async def call(self, path: Path) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        await until(path.exists, 20)  # A mirror opens its sockets one after another.
         reader, writer = await call_socket(path)
         self._stack.callback(writer.close)
         return reader, writer
