@@ -43,7 +43,7 @@ LABELS = {RULE: "Host(`shop.test`)", PORT: "8000"}
 @pytest.fixture(scope="module")
 def machine(tmp_path_factory):
     with docker_machine(directory := tmp_path_factory.mktemp("d")) as machine:
-        (directory / "passwd").write_text("root:x:0:0:::\nweb:x:1234:1234:::\n")
+        (directory / "passwd").write_text("root:x:0:0::/tmp:\nweb:x:1234:1234:::\n")
         (empty := directory / "empty").mkdir()
         empty.chmod(0o777)
         programs = {Path(shutil.which(it)) for it in PROGRAMS}
@@ -218,4 +218,8 @@ def test_a_backend_of_caddy_is_found_by_its_name(host):
     host.app("8001")
     assert host.position("Caddyfile", "app:8000") in host.cause("walk.address", 502)["summary"]
     host.app(networks=["default"])
-    assert host.position("shop.yaml", "  networks:") in host.cause("walk.network", 502)["summary"]
+    host.awaits(502)
+    # This machine has no name server, so the lookup may get no answer and confirm nothing.
+    cause = host.walk()["cause"]
+    assert cause["check"] == "walk.network"
+    assert host.position("shop.yaml", "  networks:") in cause["summary"]

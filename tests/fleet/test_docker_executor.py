@@ -19,6 +19,8 @@ from engine.platforms import tools
 from engine.platforms.definitions import Definition
 from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.sources import polling_groups, read_service_state
+from engine.topology.proxy.containers import read_containers
+from engine.walk.container_services import with_records
 from engine.walk.model import WalkedService
 from tests.fleet import replayed_discovery
 from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
@@ -250,9 +252,15 @@ async def test_walks_and_scans_get_the_tools_answers_from_the_socket(
     machine.run("sh", "-c", "! docker start refused")
     names = ("plain", "terminal", "refused", "missing")
 
-    def answers() -> list[object]:
+    def answers(records=()) -> list[object]:
         platform = walk.DockerWalk(failures := dict[str, str]())
-        stopped = [WalkedService(name=it, is_running=False, containers=(it,)) for it in names]
+        stopped = [
+            WalkedService(name=it, is_running=False, containers=(it,), container_key=it)
+            for it in names
+        ]
+        stopped = [
+            with_records(it, records, 0) for it in stopped if not records or it.name != "missing"
+        ]
         lines = [sorted(at.text for at in platform.last_start(it, "").lines) for it in stopped]
         return [lines, [platform.definition(it).strip() for it in stopped], list(failures)]
 
@@ -264,12 +272,13 @@ async def test_walks_and_scans_get_the_tools_answers_from_the_socket(
         )
         expected = answers()
     assert expected[0][:2] == [["one", "two"], ["three"]]
-    assert (bool(expected[0][2]), expected[1][0]) == (True, "port=8099")
+    assert expected[2] == ["the output of the container missing"]
 
     assert await client.local_socket()
     monkeypatch.delattr(walk, "query_tool")
     monkeypatch.delattr(definition, "query_output")
-    assert answers() == expected
+    lines, ports, unread = answers(read_containers(is_fresh=True))
+    assert (lines[:2], bool(lines[2]), ports[0], unread) == (expected[0][:2], True, "port=8099", [])
     queries = definition.DEFINITION
     assert await queries.read(Docker("plain")) == Definition(is_interactive=True)
     gone = [await queries.is_undefined(Docker(it), Definition(), ()) for it in names]
