@@ -158,6 +158,7 @@ async def inspect_machine(
             requests,
             tests_remote=bool(target and fleet),
             collectors=scheduler.collectors,
+            with_dropped=True,
         )
 
     try:

@@ -26,6 +26,7 @@ from engine.topology.model import (
 )
 from engine.topology.peers import Endpoint, Peers, is_exposed, is_routable
 from engine.topology.proxy.model import Address
+from engine.topology.published_ports import with_port_states
 from engine.topology.readings import Network, ServiceReading
 from engine.topology.sites import outermost, shadowed_sites, sites_of
 
@@ -112,7 +113,9 @@ def build_map(
         )
     system_map = SystemMap(
         hosts=(replace(host, addresses=tuple(sorted(filter(is_routable, machine.addresses)))),),
-        sites=tuple(sites[:MAX_SITES]),
+        sites=tuple(
+            with_port_states(sites[:MAX_SITES], readings, machine, before.system_map.sites)
+        ),
         services=tuple(_service(it.service, earlier.get(it.name)) for it in readings),
         externals=_externals(addresses),
         connections=_connections(addresses, [it for it in declared if it.caller in names], sites),

@@ -24,6 +24,17 @@ class Provenance(StrEnum):
     """The user's settings list it."""
 
 
+class PortState(StrEnum):
+    """Whether the machine's port 80 or 443 leads to a site whose proxy runs in a container."""
+
+    UNUSED = "unused"
+    OPEN = "open"
+    DEAD_END = "dead_end"
+    """The port is published, but the container does not listen where it leads."""
+    WITHDRAWN = "withdrawn"
+    """A new container no longer publishes the port, which may be intended."""
+
+
 class MapPart(msgspec.Struct, frozen=True, omit_defaults=True):
     """The base of the map's types. Readers ignore the fields that a later release adds."""
 
@@ -124,6 +135,20 @@ class Site(MapPart, frozen=True):
     """Whether the port is configured for HTTP/2 alone, so that it may reject HTTP/1.1."""
     name_patterns: tuple[str, ...] = ()
     """Its wildcard names, such as ``*.example.org``, and its regular expressions, which start with ``~``."""
+    port_state: PortState = PortState.UNUSED
+
+    @property
+    def web_port(self) -> int:
+        """The port to which browsers connect by default."""
+        return 443 if self.is_tls else 80
+
+    @property
+    def port_problem(self) -> str:
+        """Why that port does not lead to the proxy's container, or ""."""
+        return {
+            PortState.DEAD_END: f"the published port {self.web_port} leads to no listener",
+            PortState.WITHDRAWN: f"port {self.web_port} is no longer published",
+        }.get(self.port_state, "")
 
     @property
     def callees(self) -> tuple[str, ...]:

@@ -85,7 +85,7 @@ class LinkCauses:
         cause = replace(
             cause, is_confirmed=target.project == own.project, next_command=rival.network_command
         )
-        return cause.with_evidence(_set_in(rival, "networks"))
+        return cause.with_evidence(set_in(rival, "networks"))
 
     def _separation(
         self, caller: WalkedService, own: ContainerRecord, target: ContainerRecord
@@ -101,7 +101,7 @@ class LinkCauses:
             return cause.with_evidence(
                 f"{left.located('Its definition', 'networks')} has more networks than the container."
             )
-        return cause.with_evidence(_set_in(left, "networks") or _set_in(left, "network_mode"))
+        return cause.with_evidence(set_in(left, "networks") or set_in(left, "network_mode"))
 
     def _wrong_address(
         self, caller: WalkedService, name: str, address: Address, target: ContainerRecord
@@ -141,7 +141,7 @@ class LinkCauses:
         if target and (label := self._label(caller, address)):
             return f"The port is chosen by {label_text(target, label)}."
         if target and is_local(address) and link.problem is not LinkProblem.OWN_LOOPBACK:
-            return _set_in(target, "ports")
+            return set_in(target, "ports")
         if own and (names := _variables_for(own, address)):
             return f"The address is set by {_variables(own, names)}."
         position = self._system.upstream_position(caller.name, address)
@@ -185,6 +185,18 @@ def absence(record: ContainerRecord) -> Cause:
     return Cause(
         True, subject, f"{text}.", record.network_command, check=walk_causes.NO_CONTAINER.id
     )
+
+
+def unused_volume(service: WalkedService) -> Cause | None:
+    """Describe a container that runs on new data, beside the volume that has its old data."""
+    if (record := service.record) is None or record.unused_volume is None:
+        return None
+    mount, directory = record.unused_volume
+    target = record.located(mount.target, f"volumes/{mount.target}")
+    text = f"{record.name} has created its files anew in {directory}, while its volume {mount.volume} is mounted at {target}."
+    subject, command = CheckedObject("volume", mount.volume), shlex.join(("ls", "-l", mount.source))
+    cause = Cause(True, subject, text, command, (service.name,), True, walk_causes.UNUSED_VOLUME.id)
+    return cause.with_evidence("The earlier files are still in that volume.")
 
 
 def label_text(record: ContainerRecord, label: str) -> str:
@@ -231,9 +243,9 @@ def _bearing(
             + "."
         )
     if cause.check == walk_causes.FILE_SYSTEM.id and not mount:
-        yield _set_in(record, "read_only")
+        yield set_in(record, "read_only")
     if cause.check == catalogue.DENIED_PATH.id or (is_guess and error.number == errno.EACCES):
-        yield _set_in(record, "user")
+        yield set_in(record, "user")
     if not is_guess:
         return
     text = error.line
@@ -242,10 +254,11 @@ def _bearing(
     if names := [it for it in record.entries("environment") if it in re.findall(r"\w{4,}", text)]:
         yield f"The error names {_variables(record, names)}."
     if not service.is_running:
-        yield from (_set_in(record, it) for it in ("entrypoint", "command"))
+        yield from (set_in(record, it) for it in ("entrypoint", "command"))
 
 
-def _set_in(record: ContainerRecord, key: str) -> str:
+def set_in(record: ContainerRecord, key: str) -> str:
+    """Return a sentence on where a key of a container's definition is set, or ""."""
     return (
         f"`{key}` of {record.name} is set in {record.positions[key]}."
         if key in record.positions

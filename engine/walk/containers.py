@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from engine.telemetry.known_causes import cause_in
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import is_local
-from engine.walk.container_causes import LinkCauses
+from engine.walk.container_causes import LinkCauses, unused_volume
 from engine.walk.container_links import REJECTED_LOGIN, ContainerLinks, Link, LinkProblem
 from engine.walk.errors import LoggedError, errors_in, quoted
 from engine.walk.model import LOG_SLACK_S, NEW_S, Cause, Step, StepResult, System, WalkedService
@@ -115,6 +115,14 @@ class ContainerTests:
                 yield (
                     cause if own & set(re.findall(r"[\d.]+", errors[0].line)) else suspected(cause)
                 )
+
+    def test_volumes(self, service: WalkedService) -> Cause | None:
+        """Return the volume beside which a container has created its data anew."""
+        if cause := unused_volume(service):
+            self._inquiry.steps.append(
+                Step(f"{service.name} does not use its volume", StepResult.FAILED)
+            )
+        return cause
 
     def hidden_problem(self, names: Sequence[str]) -> Cause | None:
         """Return a recent crash or an unreachable data store of the backends of a page that works."""

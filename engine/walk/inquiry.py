@@ -130,6 +130,7 @@ class Inquiry:
             service, earlier[: MAX_ERRORS - len(own)], directory, doubtful
         )
         yield from self._own_listeners(service)
+        yield self.containers.test_volumes(service)
         if symptom.is_failing and tests_calls:
             yield from self.containers.test_calls(service, symptom.lines, has_error=bool(own))
         for address in service.calls[: 4 * MAX_ADDRESSES] if tests_calls else ():

@@ -15,14 +15,25 @@ from engine.checks.sites.targets import PageTarget
 from engine.core.integrations import ExtensionPoint
 from engine.core.lifecycle import ContainerHealth
 from engine.core.net.host_names import is_address
+from engine.topology.model import PortState
 from engine.topology.proxy.container_records import ContainerRecord
-from engine.topology.proxy.model import LabelProblem, ProxyConfig
+from engine.topology.proxy.model import Address, LabelProblem, ProxyConfig
 from engine.walk.addresses import parsed
-from engine.walk.container_causes import absence, label_text
+from engine.walk.container_causes import absence, label_text, set_in
 from engine.walk.container_links import ContainerLinks
 from engine.walk.errors import LoggedError, decisive_error, quoted
 from engine.walk.inquiry import Inquiry
-from engine.walk.model import NEW_S, Cause, Response, Step, StepResult, System, WalkedService
+from engine.walk.model import (
+    NEW_S,
+    Cause,
+    PathProblem,
+    Response,
+    Step,
+    StepResult,
+    System,
+    WalkedService,
+)
+from engine.walk.paths import path_cause
 from engine.walk.waits import connecting_to
 
 _WITHOUT_ROUTE, _UNREACHED = (404, 503), (0, 502, 504)
@@ -87,7 +98,51 @@ class ContainerRoutes:
             it.is_running and it.health in _READY and not route.problem
             for route, it in self._routes
         )
-        return status in _WITHOUT_ROUTE and bool(self._routes) and not any(usable)
+        return (
+            status in _WITHOUT_ROUTE
+            and bool(self._routes)
+            and (not any(usable) or self._closed_socket() is not None)
+        )
+
+    def _closed_socket(self) -> Cause | None:
+        """Return why the proxy cannot open the socket from which it reads the labels."""
+        proxy, path = self.page.site.proxy, self._config.label_socket
+        test = self._system.test_path(proxy, path, writes=True) if path else None
+        # A socket is usually mounted read-only, which does not prevent a connection.
+        if (
+            test is None
+            or test.problem is None
+            or not self._system.connect(proxy, Address(path=path))
+        ):
+            return None
+        if test.problem is PathProblem.READ_ONLY:
+            test = test._replace(problem=PathProblem.NOT_WRITTEN)
+        cause = path_cause(proxy, test, is_tied=True, is_socket=True)
+        if cause.check == walk_causes.RUNTIME_PATH.id:  # A restart does not create this path.
+            cause = replace(cause, check=catalogue.MISSING_PATH.id)
+        if own := self._links.network_of(proxy):
+            cause = replace(cause, next_command="")
+        return cause.with_evidence(
+            f"Without {path}, it reads no labels and has no routes to containers.",
+            set_in(own, "volumes" if test.problem is PathProblem.MISSING else "user")
+            if own
+            else "",
+        )
+
+    def closed_port(self) -> Cause | None:
+        """Return why the machine's web port does not lead to the proxy's container."""
+        site, own = self.page.site, self._links.network_of(self.page.site.proxy)
+        if own is None or site.address is None or not site.port_problem:
+            return None
+        pairs = ", ".join(sorted({f"{at.port}:{to}" for at, to in own.published.items()})[:8])
+        text = f"{own.name} publishes {pairs or 'no port'}, and nothing listens on port {site.web_port} of the machine."
+        if is_dead := site.port_state is PortState.DEAD_END:
+            is_inner = site.address in (self._system.listeners_in(own.pid) or ())
+            where = str(site.address) if is_inner else f"port {site.address.port}"
+            text = f"{own.name} publishes {pairs}, but serves its sites on {where}."
+        subject = CheckedObject("address", f"{own.name}:{site.web_port}")
+        cause = self._cause(catalogue.WRONG_ADDRESS, subject, text, own)
+        return replace(cause, is_confirmed=is_dead).with_evidence(set_in(own, "ports"))
 
     def judged(self, response: Response) -> Response:
         """Count a missing route as a failure. No application has logged anything about that request."""
@@ -100,6 +155,11 @@ class ContainerRoutes:
         """Explain a missing route by its container's state, its labels or its health check."""
         route, record = max(self._routes, key=lambda it: (it[1].is_running, it[1].created_s))
         site, service = self.page.site, self._links.service_of(record)
+        if closed := self._closed_socket():
+            inquiry.steps.append(
+                Step(f"{site.proxy} → {self._config.label_socket}", StepResult.FAILED)
+            )
+            return closed
         state = f"is {record.health}" if record.is_running else record.state
         problem = route.problem if record.addresses else None
         detail = f"it rejects a label of {record.name}" if problem else f"{record.name} {state}"

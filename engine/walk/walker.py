@@ -105,10 +105,9 @@ def walk_site(
     without_backend = f"responds ({what}), but a backend is unreachable"
     if dead and is_down:
         return ended(Availability.DOWN, without_backend, dead)
-    is_public = site.address is not None and site.address.port in WEB_PORTS
-    firewall = system.visitor_firewall(site) if is_public else FirewallTest()
+    firewall = _entrance(routes, system)
     inquiry.steps[:0] = [firewall.step] if firewall.step else []
-    if firewall.cause and firewall.cause.is_confirmed:
+    if firewall.cause and (firewall.cause.is_confirmed or site.port_problem):
         return ended(Availability.DOWN, firewall.summary, firewall.cause)
     if found := logged_failure(site, services, system, inquiry, visits):
         state = Availability.DOWN if found.is_outage else Availability.UNKNOWN
@@ -122,6 +121,16 @@ def walk_site(
         return ended(Availability.UNKNOWN, summary, suspected(hidden))
     state, summary = _behind_firewall(*_verdict(result, what, visits), firewall)
     return ended(state, summary, firewall.cause or cause)
+
+
+def _entrance(routes: ContainerRoutes, system: System) -> FirewallTest:
+    """Test what a visitor passes and a probe does not: the published port and the firewall."""
+    site = routes.page.site
+    if closed := routes.closed_port():
+        step = Step(f"visitors → port {site.web_port}", StepResult.FAILED)
+        return FirewallTest(step, f"responds in its container, but {site.port_problem}", closed)
+    is_public = site.address is not None and site.address.port in WEB_PORTS
+    return system.visitor_firewall(site) if is_public else FirewallTest()
 
 
 def _as_failure(response: Response) -> Response:
@@ -268,7 +277,7 @@ def _follow(
     if not result.is_connected:
         inquiry.steps.append(Step(hop, StepResult.FAILED, result.detail))
         rule = system.firewall(site.proxy, site.address) if site.address else None
-        return rule or inquiry.ask(site.proxy, tests_calls=False), True
+        return rule or routes.closed_port() or inquiry.ask(site.proxy, tests_calls=False), True
     inquiry.steps.append(Step(hop, StepResult.PASSED))
     if routes.is_missing(result.status):
         cause = routes.why_missing(inquiry)

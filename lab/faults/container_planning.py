@@ -225,7 +225,7 @@ class _Definition:
         for name, prefix, node in pairs:
             for part, value, mark in wrong_values(node.text[len(prefix) :], self._peers):
                 edit = node.replaced(prefix + value)
-                yield self._change(action, f"{name} {part}", edit, name, mark)
+                yield self._change(action, f"{name} {part}", edit, name, mark, part=part)
 
     def _variable_files(self) -> Iterator[ContainerChange]:
         node = self._keys.get("env_file")
@@ -241,7 +241,7 @@ class _Definition:
                 for part, value, mark in wrong_values(line[2], self._peers):
                     edit, what = Edit(file, *line.span(2), value), f"{name} {line[1]} {part}"
                     names = (it for it in receivers if it not in self._keys)
-                    yield self._change("variable", what, edit, line[1], mark, *names)
+                    yield self._change("variable", what, edit, line[1], mark, *names, part=part)
 
     def _image_addresses(self) -> Iterator[ContainerChange]:
         """Yield overrides of the listen addresses that only the image sets."""
@@ -251,7 +251,7 @@ class _Definition:
             if _ANY_ADDRESS in address and name not in node.keys:
                 for part, value, mark in wrong_values(address):
                     edit = self._insert(node, name, json.dumps(value))
-                    yield self._change("variable", f"{name} {part}", edit, name, mark)
+                    yield self._change("variable", f"{name} {part}", edit, name, mark, part=part)
 
     def _programs(self) -> Iterator[ContainerChange]:
         if "command" in self._keys:
@@ -277,7 +277,7 @@ class _Definition:
                 for part, value, mark in wrong_values(item.text, self._peers):
                     what, edit = f"{option or item.text} {part}", item.replaced(value)
                     names = mark, option, option.lstrip("-")
-                    yield self._change(action, what, edit, *names, pattern=key)
+                    yield self._change(action, what, edit, *names, pattern=key, part=part)
 
     def _mounts(self) -> Iterator[ContainerChange]:
         for item in self._items("volumes"):
@@ -324,7 +324,7 @@ class _Definition:
         return Edit(mapping.file, at, at, f"{key}: {value}\n{indent}")
 
     def _change(
-        self, action: Action, what: str, edit: Edit, *names: str, pattern: str = ""
+        self, action: Action, what: str, edit: Edit, *names: str, pattern: str = "", part: str = ""
     ) -> ContainerChange:
         """Return a change that ``names``, ``pattern`` or the edit's file and line identify."""
         line = self._files[edit.file].count("\n", 0, edit.start) + 1
@@ -333,7 +333,8 @@ class _Definition:
         position = rf"{file}(?::|,? \(?line ){line}(?!\d)|line {line} (?:of|in) {file}"
         words = (_word(self._expanded(it)) for it in names if it)
         patterns = filter(None, (*words, pattern, position))
-        return ContainerChange(_fault(action, self._service, what, *patterns), edit)
+        fault = _fault(action, self._service, what, *patterns)
+        return ContainerChange(msgspec.structs.replace(fault, part=part), edit)
 
     def _expanded(self, text: str) -> str:
         values = dict(_ASSIGNMENT.findall(self._files.get(f"{self._service.directory}/.env", "")))

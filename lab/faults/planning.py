@@ -59,6 +59,9 @@ class Fault(msgspec.Struct, frozen=True, order=True):
     patterns: tuple[str, ...] = ()
     """For a container, the regular expressions of which one must match to name the changed thing."""
 
+    part: str = ""
+    """The changed part of a container's setting: host, port, address, password or value."""
+
     @property
     def label(self) -> str:
         """The fault's name, which is unique within a fleet."""

@@ -45,6 +45,18 @@ DIRECT_EFFECTS: dict[Action, str] = {
     "mode": _ACCESS,
 }
 """What each container fault can do to the changed service, besides stopping it or its health check."""
+SPECIFIC_CLAIMS: dict[str, set[str]] = {
+    r"loopback": {"address"},
+    r"connects to port|another port|wrong port|publishes": {"port", "address", "publish"},
+    r"cannot resolve": {"host", "leave", "disconnect"},
+    r"shares? no network|lacks that alias": {"leave", "disconnect"},
+    r"has that name too|ambiguous": {"duplicate"},
+    r"rejects the login|wrong password": {"password", "value"},
+    r"runs as|permission": {"user", "owner", "mode", "mount"},
+    r"read-only": {"read-only", "mount"},
+    r"anew": {"mount", "value"},
+}
+"""The only actions, or changed parts of a setting, for which each claim can be true."""
 _NEVER_GENERATED = (
     r"firewall|out of memory|memory limit|is full|expired|new image|external dependency"
 )
@@ -209,7 +221,7 @@ def score_fault(
         and not _is_known(it.target, known_problems)
     ]
     statements: list[_Cause | _Finding] = [*causes, *findings]
-    is_named = any(names_target(it.text, fault) for it in statements)
+    is_named = any(_names_change(it.text, attempt) for it in statements)
     if fault.action == "hang":  # The stopped processes are the broken thing, too.
         objects = [it.object for it in statements if it.object and it.object.kind == "service"]
         is_named = is_named or any(names_unit(it.name, fault.unit) for it in objects)
@@ -262,16 +274,27 @@ def _fits_container_fault(text: str, claims: str, attempt: Attempt) -> bool:
     changed, down = named(attempt.touched_units), named(attempt.down_units)
     unhealthy = named(attempt.unhealthy_units)
     ruled_out = [_NEVER_GENERATED]
+    done = {attempt.fault.action, attempt.fault.part}
+    ruled_out += (claim for claim, needed in SPECIFIC_CLAIMS.items() if needed.isdisjoint(done))
     ruled_out += [] if down else [_EXIT]
     ruled_out += [] if down or unhealthy else ["unhealthy"]
     if re.search("|".join(ruled_out), claims, re.IGNORECASE):
         return False
-    if names_target(text, attempt.fault):
+    if _names_change(text, attempt):
         return True
     effects = [DIRECT_EFFECTS[attempt.fault.action]]
     effects += [_NO_START] if changed & down else []
     effects += ["health|starting"] if changed & unhealthy else []
-    return bool(changed and re.search("|".join(effects), text, re.IGNORECASE))
+    return bool(changed and re.search("|".join(effects), claims, re.IGNORECASE))
+
+
+def _names_change(text: str, attempt: Attempt) -> bool:
+    """Check whether ``text`` names the broken thing, and for a container also its service or project."""
+    fault = attempt.fault
+    owners = (fault.unit.rpartition("-")[0], *attempt.unit_aliases.get(fault.unit, ()))
+    return names_target(text, fault) and (
+        fault.kind != "container" or any(it in text for it in owners)
+    )
 
 
 def _names_service(text: str, key: str, aliases: Sequence[str]) -> bool:

@@ -12,7 +12,7 @@ from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult
 from engine.checks.sites.targets import PageTarget, PortTarget
 from engine.topology.builder import is_external
 from engine.topology.health import Availability, SiteHealth
-from engine.topology.model import Route, Site
+from engine.topology.model import PortState, Route, Site
 from engine.topology.reachable import is_script_handler
 
 REMOVED_AFTER_MS, REMOVED_UNTIL_MS = 30_000, 86_400_000
@@ -123,6 +123,7 @@ def site_health(site: Site, pages: Sequence[Page], *, once: bool = False) -> Sit
         for it, past in pages
         if past.is_down and past.result and it != target
     ]
+    others += [f"; {site.port_problem}"] if site.port_state is PortState.WITHDRAWN else []
     is_proven = result.is_complete and not (others or result.change)
     state = Availability.UP if is_proven else Availability.UNKNOWN
     return SiteHealth(
@@ -202,6 +203,14 @@ def site_warnings(pages: Sequence[Page], *, once: bool) -> Iterator[CheckFinding
     if page is None or page[1].is_down or (result := page[1].result) is None:
         return
     target, history = page
+    if target.site.port_state is PortState.WITHDRAWN and not once:
+        yield CheckFinding(
+            check=SITE_REMOVED.id,
+            severity=FindingSeverity.WARNING,
+            object=CheckedObject("site", target.site.name),
+            summary=f"{target.site.name} may be closed to visitors, because {target.site.port_problem}.",
+            site=target.site.name,
+        )
     has_changed = result.change and (once or history.probed_ms > history.changed_ms > 0)
     if has_changed or (result.is_unusable and once and not failing):
         yield replace(

@@ -148,6 +148,12 @@ NO_CONTAINER = _kind(
     "It was removed, or was never started.",
     FaultKind.CRASH,
 )
+UNUSED_VOLUME = _kind(
+    "unused_volume",
+    "A container keeps its data outside its volume",
+    "It runs without its earlier data, and may lose the new data at its next deploy.",
+    FaultKind.ERRORS,
+)
 STARTING = _kind(
     "starting",
     "A container has not yet passed its health check",
@@ -165,7 +171,7 @@ UNHEALTHY = _kind(
 WALK_CAUSES: Mapping[str, Check] = {
     it.id: it
     for it in (
-        *(*WALK_CHECKS, KILLED, STOPPED, EXITED, SUSPENDED),
+        *(*WALK_CHECKS, KILLED, STOPPED, EXITED, SUSPENDED, UNUSED_VOLUME),
         *(THROTTLED, NO_LISTENER, UNREACHABLE, UNRESOLVED, NO_CONTAINER, STARTING, UNHEALTHY),
         *(FILE_SYSTEM, RUNTIME_PATH, CONFINED, WAITING, LOGGED_ERROR, PROXY_RESPONSE, PAGE_FILE),
         *(it for it in checks_of(Role.PLATFORM) if it.is_reproduced),
@@ -203,6 +209,7 @@ _ADVICE = {
         "",
     ): "give {service} the login that {object} has, or change it there",
     (catalogue.STALE_ADDRESS.id, ""): "reload {service}",
+    (UNUSED_VOLUME.id, ""): "save the new files, and mount {object} where {service} keeps its data",
     (NO_CONTAINER.id, ""): "deploy {object} again",
     (NO_LISTENER.id, ""): "start the server for that address, or correct the address",
     (UNRESOLVED.id, ""): "correct the host name in the configuration of {service} or in DNS",

@@ -1,5 +1,6 @@
 """The check that a proxy has the private key of each site's certificate. No I/O."""
 
+import posixpath
 import shlex
 from collections.abc import Sequence
 
@@ -11,7 +12,7 @@ from engine.core.types import FaultKind
 
 KEY_MISMATCH = Check(
     id="certificate.key_mismatch",
-    title="A TLS certificate does not match its private key",
+    title="A TLS certificate is missing, or does not match its private key",
     why="The proxy cannot load the certificate, so it presents another one or fails to start.",
     condition="The finding is critical if none of a proxy's key files matches a site's "
     "certificate, and the site presents an untrusted one or one for another name instead. "
@@ -31,6 +32,8 @@ class KeyMismatch(msgspec.Struct, frozen=True):
     issuer: str
     hosts: tuple[str, ...]
     """The host names that have no other usable certificate."""
+    is_missing: bool = False
+    """Whether the certificate's file is missing or empty, so that no key was compared."""
 
     def breaks(self, served: ServedChain) -> bool:
         """Check whether clients reject the certificate that one of the hosts presents instead."""
@@ -49,7 +52,7 @@ def mismatch_finding(
     """Describe a mismatch and the sites that it breaks. ``root`` leads to the files of a container."""
     certificate, key = mismatch.files
     effect = "presents another certificate, which clients reject" if broken else "cannot load it"
-    return CheckFinding(
+    finding = CheckFinding(
         check=KEY_MISMATCH.id,
         severity=FindingSeverity.CRITICAL if broken else FindingSeverity.WARNING,
         object=CheckedObject("certificate", certificate),
@@ -63,4 +66,15 @@ def mismatch_finding(
             f"Host names: {', '.join(mismatch.hosts)}",
         ),
         cause_sites=tuple(dict.fromkeys(it.site or it.endpoint.server_name for it in broken)),
+    )
+    if not mismatch.is_missing:
+        return finding
+    return msgspec.structs.replace(
+        finding,
+        summary=f"The certificate {certificate} is missing or empty, so {proxy} {effect}.",
+        next_command=shlex.join(("ls", "-l", root + posixpath.dirname(certificate))),
+        details=(
+            f"Restore the file or its mount, and reload or restart {proxy}.",
+            *finding.details[1:],
+        ),
     )

@@ -1,5 +1,7 @@
 """Reads the record of each container, with read-only requests to Docker's socket."""
 
+import errno
+import os
 import re
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -34,6 +36,7 @@ from engine.integrations.docker.state import (
     parse_exit_events,
     unix_ms,
 )
+from engine.integrations.docker.unused_volumes import find_unused_volume
 from engine.topology.proxy import containers
 from engine.topology.proxy.container_records import ContainerRecord, ContainerState
 from engine.topology.proxy.containers import ContainerReader
@@ -44,6 +47,8 @@ MAX_CONTAINERS, MAX_EXITED, MAX_FILE_BYTES = 1_024, 256, 256 << 10
 REMOVED_KEPT_S = 3_600
 """For this long after its last container, a project's services count as missing. Then it is retired."""
 _SOCKET_PROXY = re.compile(r"(?:tcp|http)://(?:[\w-]+|127\.0\.0\.1):\d+/?")
+_HASH = "com.docker.compose.config-hash"
+
 T = TypeVar("T")
 
 
@@ -63,6 +68,8 @@ class _Daemon:
         self._known: dict[str, tuple[_Listed, ContainerRecord]] = {}
         self._seen: dict[tuple[str, str], tuple[float, Mapping[str, str]]] | None = None
         """When each service of a project last had a container, and that container's labels."""
+        self._former: dict[str, Mapping[str, str]] = {}
+        """By container id, the labels of its predecessor, as far as the first read has found them."""
 
     def records(self, path: Path, deadline: float, *, is_fresh: bool) -> list[ContainerRecord]:
         listed = ask_docker(path, "/containers/json?all=1", list[_Listed], deadline)
@@ -96,6 +103,12 @@ class _Daemon:
                 for it in removed
                 if (labels := it.actor.attributes).get(ONE_OFF) != "True"
             }
+            self._former = {
+                it.id: last[1]
+                for it in found
+                if (last := self._seen.get((it.project, it.service))) and it.service
+                if last[1].get(_HASH) != it.labels.get(_HASH) and now_s - last[0] < REMOVED_KEPT_S
+            }
         seen = self._seen | {(it.project, it.service): (now_s, it.labels) for it in found}
         self._seen = {
             key: it for key, it in seen.items() if all(key) and now_s - it[0] < REMOVED_KEPT_S
@@ -110,7 +123,8 @@ class _Daemon:
         }
         for it in found:
             own = defined.get((it.project, it.service))
-            yield replace(it, positions=own.positions) if own else it
+            former = self._former.get(it.id, {}) if it.is_new_at(now_s) else {}
+            yield replace(it, positions=own.positions if own else {}, former_labels=former)
         for key in defined.keys() - {(it.project, it.service) for it in found}:
             if not defined[key].is_optional:
                 yield missing_record(*key, defined[key], self._seen.get(key, (0,))[0])
@@ -148,7 +162,11 @@ def _inspect(
         end = ContainerExit(before.exit, before.state is ContainerState.STOPPED or None)
     variables = bounded_json.read(body, ContainerVariables, MAX_VALUES).config.env
     record = record_of(container, variables or (), end)
-    return record if identity in proc_text(record.pid, "cgroup") else replace(record, pid=0)
+    if identity not in proc_text(record.pid, "cgroup"):
+        return replace(record, pid=0)
+    if record.is_new_at(clock.time_s()):
+        return replace(record, unused_volume=find_unused_volume(record, variables or ()))
+    return record
 
 
 def _events(path: Path, filters: Mapping[str, Sequence[str]], deadline: float) -> str:
@@ -206,7 +224,14 @@ def _at_endpoint(endpoint: str, resolve: Callable[[str], Path]) -> list[Containe
     # The proxy's user chooses the path, and must not direct root to another kind of server.
     if path.name not in ("docker.sock", "podman.sock"):
         return "the endpoint is not a local docker.sock or podman.sock"
-    return _records(path, is_fresh=False)
+    found = _records(path, is_fresh=False)
+    # The labels still show which sites a proxy has lost along with its mount of the socket.
+    if found == os.strerror(errno.ENOENT) and endpoint.removeprefix("unix://") in (
+        "",
+        DOCKER_SOCKET,
+    ):
+        return _records(Path(real_path(DOCKER_SOCKET)), is_fresh=False)
+    return found
 
 
 def ask_docker(path: Path, target: str, kind: type[T], deadline: float) -> T:

@@ -2,7 +2,7 @@
 
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 
 from msgspec.structs import replace
@@ -24,7 +24,9 @@ from engine.topology.proxy.model import (
     MAX_LOCATIONS,
     AccessLog,
     Address,
+    DroppedRoute,
     LabelledRoute,
+    LabelProblem,
     Location,
     ProxyConfig,
     RouteKind,
@@ -58,8 +60,11 @@ def parse(source: ConfigSource) -> ProxyConfig:
                 problems.append(f"The configuration {path!r} was not read: {error}.")
     enabled = {it.name for it in providers.children if it.arguments != ["false"]}
     labelled: list[LabelledRoute] = []
+    dropped, socket = list[DroppedRoute](), ""
     if "docker" in enabled:
-        containers = source.containers(providers.at("docker").value("endpoint"))
+        containers = source.containers(endpoint := providers.at("docker").value("endpoint"))
+        socket = (endpoint or "unix:///var/run/docker.sock").partition("unix://")[2]
+        dropped += (at for it in containers for at in _dropped(it, providers.at("docker")))
         labelled += _add_labels(
             containers, static, routing, ("docker",) if problems else ("docker", "file")
         )
@@ -72,6 +77,8 @@ def parse(source: ConfigSource) -> ProxyConfig:
         tcp_upstreams=tuple(dict.fromkeys(routing.tcp_upstreams())),
         problems=tuple(problems),
         labelled_routes=tuple(labelled),
+        dropped_routes=tuple(dropped),
+        label_socket=socket,
         tls_files=tls_paths(
             source.directory,
             words,
@@ -97,7 +104,9 @@ def _add_labels(
         for hosts, path in _matches(router.value("rule"))
         for host in hosts
     }
-    checks = RouterChecks(owners, entries, in_files, providers)
+    files = static.at("providers", "file")
+    source = files.value("directory") or files.value("filename")
+    checks = RouterChecks(owners, entries, in_files, providers, source)
     # An unknown entry point may be that of a second Traefik.
     is_alone = len(proxies_among(containers)) <= 1 and not provider.value("constraints")
     for owner in owners:
@@ -125,6 +134,33 @@ def _add_labels(
                 tls_label=f"traefik.{server}.scheme"
                 * (owner.labels.get(f"{server}.scheme") == "https"),
             )
+
+
+def _dropped(container: Container, provider: Directive) -> Iterator[DroppedRoute]:
+    """Yield the host names that a container has lost with its last deploy."""
+
+    def hosts(labels: Mapping[str, str]) -> dict[str, str]:
+        return {
+            host.lower(): f"traefik.http.routers.{router.name}.rule"
+            for it in labelled_containers([container._replace(labels=labels)], provider)
+            for router in (it.routers if it.is_enabled else ())
+            for names, _ in _matches(router.value("rule"))
+            for host in names
+        }
+
+    if not container.former_labels:
+        return
+    current, values = (
+        hosts(container.labels),
+        {key.lower(): it for key, it in container.labels.items()},
+    )
+    for host, label in hosts(container.former_labels).items():
+        if host not in current:
+            if values.get("traefik.enable", "").lower() == "false":
+                change = LabelProblem("traefik.enable", "is false")
+            else:
+                change = LabelProblem(label, f"is {values.get(label, 'missing')[:120]}")
+            yield DroppedRoute(host, container.name, change, tuple(current))
 
 
 def _entry_points(static: Directive) -> Iterator[tuple[Directive, EntryPoint]]:

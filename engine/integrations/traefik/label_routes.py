@@ -45,10 +45,11 @@ class RouterChecks:
         entries: Mapping[str, EntryPoint],
         defined: Mapping[str, Collection[str]],
         providers: Collection[str],
+        file_source: str = "",
     ) -> None:
         """``defined`` has the files' middlewares and services. The ``providers`` were fully read."""
         self._containers, self._entries = containers, entries
-        self._defined, self._providers = defined, providers
+        self._defined, self._providers, self._file_source = defined, providers, file_source
         used = {at for it in containers for router in it.routers for at in self.bindings(router)}
         self._is_secure = (_SECURE_PORT, True) in used
 
@@ -149,6 +150,8 @@ class RouterChecks:
                     yield LabelProblem(label, text, it.container.name)
             similar = sorted(it for it in known if it.startswith(f"{plain}@"))
             hint = "".join(f" (write {it})" for it in similar[:1])
+            if provider == "file" and self._file_source:
+                hint = f" in {self._file_source}{hint}"
             yield LabelProblem(label, f"names the {kind[:-1]} {name}, which does not exist{hint}")
 
     def _conflicts(self, owner: LabelledContainer, kind: str, name: str) -> Iterator[LabelProblem]:

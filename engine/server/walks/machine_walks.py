@@ -26,6 +26,7 @@ from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
+from engine.walk.dropped_sites import dropped_sites
 from engine.walk.model import Cause, FailedVisits, Step, StepResult, Walk, WalkedService
 from engine.walk.read.remote import FleetSystem
 from engine.walk.visits import failed_visits
@@ -49,11 +50,13 @@ def run_walks(
     *,
     tests_remote: bool = False,
     collectors: Iterable[Collector] = (),
+    with_dropped: bool = False,
 ) -> Iterator[Walk]:
     """Yield the walk of ``target``. By default, walk everything and yield the walks that find a problem.
 
     ``requests`` are the visitors' recent requests, and ``reached`` is that of ``FleetSystem``.
     ``tests_remote`` is that of ``walk_service``. The walks start from the probes of ``collectors``.
+    ``with_dropped`` adds the sites that have just left the map, which a running instance reports itself.
 
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
@@ -64,13 +67,18 @@ def run_walks(
         system_map, sites=tuple(it for it in system_map.sites if not it.is_ingress)
     )
     report = replace(report, system_map=report.system_map and system_map)
+    system = FleetSystem(services, TIMEOUT_S, reached)
+    if with_dropped and (
+        dropped := list(dropped_sites(services, system, system_map, _host_in(target) or target))
+    ):
+        yield from dropped
+        if target:
+            return
     sites, names = _select(target, system_map, services) if target else _all(report, services)
     probed = {it.name: ProbedSite(page) for it in sites for page in page_targets(it, settings)[:1]}
     for collector in collectors:
         probed |= collector.probed if isinstance(collector, SiteCollector) else {}
-    machine = _Machine(
-        services, report, probed, requests, FleetSystem(services, TIMEOUT_S, reached)
-    )
+    machine = _Machine(services, report, probed, requests, system)
     deadline_s, explained, down_proxies = (
         clock.monotonic_s() + time_limit_s,
         set[object](),
@@ -243,12 +251,16 @@ def _site_of(request: LoggedRequest, sites: Sequence[Site]) -> str:
     return request.site or (own[0].name if len(own) == 1 else "")
 
 
+def _host_in(target: str) -> str:
+    with suppress(ValueError):
+        return urlsplit(target if "://" in target else f"//{target}").hostname or ""
+    return ""
+
+
 def _select(
     target: str, system_map: SystemMap, services: Mapping[str, WalkedService]
 ) -> tuple[list[Site], list[str]]:
-    host = ""
-    with suppress(ValueError):
-        host = urlsplit(target if "://" in target else f"//{target}").hostname or ""
+    host = _host_in(target)
     sites = [it for it in system_map.sites if it.name in (target, host) or host in it.host_names]
     if sites:
         return sites[:1], []

@@ -11,6 +11,7 @@ from engine.core.lifecycle import ContainerHealth
 from engine.topology.proxy.model import Address
 
 HOST_NETWORK = "host"
+NEW_S = 3_600
 
 
 class ContainerState(StrEnum):
@@ -39,6 +40,13 @@ class ContainerMount(NamedTuple):
     source: str
     volume: str = ""
     is_read_only: bool = False
+
+
+class UnusedVolume(NamedTuple):
+    """A volume whose files a container has created anew in another directory."""
+
+    mount: ContainerMount
+    directory: str
 
 
 class ContainerRecord(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,6 +94,9 @@ class ContainerRecord(msgspec.Struct, frozen=True, kw_only=True):
     start_command: str = ""
     health_command: str = ""
     network_command: str = ""
+    former_labels: Mapping[str, str] = {}
+    """The labels of a container with another definition that it has just replaced, if that is known."""
+    unused_volume: UnusedVolume | None = None
 
     @property
     def key(self) -> str:
@@ -105,6 +116,10 @@ class ContainerRecord(msgspec.Struct, frozen=True, kw_only=True):
         """The host names by which other containers may try to reach it."""
         aliases = (name for it in self.networks.values() for name in it.names)
         return {self.name.lower(), self.service.lower(), *aliases} - {""}
+
+    def is_new_at(self, now_s: float) -> bool:
+        """Check whether it was created within the last hour."""
+        return now_s - self.created_s < NEW_S
 
     def entries(self, key: str) -> list[str]:
         """Return the names below a key of its definition, such as ``environment``."""

@@ -52,7 +52,9 @@ def _labelled(record: ContainerRecord, records: list[ContainerRecord]) -> Contai
         for name, it in next(owners, record).networks.items()
         if record.is_running and (it.address or name == HOST_NETWORK)
     }
-    return Container(record.name, record.labels, addresses, record.ports, record.image)
+    return Container(
+        record.name, record.labels, addresses, record.ports, record.image, record.former_labels
+    )
 
 
 class ContainerList:

@@ -23,6 +23,7 @@ class Container(NamedTuple):
     """Its IP address in each network. Empty while it is stopped."""
     ports: frozenset[int]
     image: str = ""
+    former_labels: Mapping[str, str] = {}
 
 
 class FileQuery(NamedTuple):

@@ -148,6 +148,16 @@ class LabelledRoute(msgspec.Struct, frozen=True, kw_only=True):
     """The label that makes the proxy speak TLS to the container, if it has one."""
 
 
+class DroppedRoute(msgspec.Struct, frozen=True):
+    """A host name for which only the predecessor of a container has asked."""
+
+    host: str
+    container: str
+    change: LabelProblem
+    successors: tuple[str, ...] = ()
+    """The host names for which the container asks now."""
+
+
 class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """What the files of one proxy state. The proxy may not have loaded their latest edits."""
 
@@ -170,6 +180,9 @@ class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The name of a web server for whose configuration there is no parser."""
     program: str = ""
     labelled_routes: tuple[LabelledRoute, ...] = ()
+    dropped_routes: tuple[DroppedRoute, ...] = ()
+    label_socket: str = ""
+    """The Unix socket through which it reads the labels of containers."""
 
 
 def tls_paths(base: str, words: Iterable[str], certificates: Iterable[str] = ()) -> tuple[str, ...]:

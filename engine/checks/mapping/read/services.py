@@ -6,6 +6,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.mapping.read.former_ports import answered_ports
 from engine.checks.mapping.read.settings import (
     NameCache,
     read_hosts_file,
@@ -122,6 +123,8 @@ class ServiceReader:
             container_networks=frozenset(name for it in own for name in it.networks),
             container_hosts=frozenset(at for it in own for at in (it.name.lower(), *it.addresses)),
             published=frozenset(at for it in own if it.is_running for at in it.published),
+            forwarded={at: to for it in own if it.is_running for at, to in it.published.items()},
+            is_new_container=any(it.is_new_at(now_ms / 1_000) for it in own),
         )
         if not running:
             return reading
@@ -147,6 +150,10 @@ class ServiceReader:
             proxy=proxy,
             error=_NEEDS_ROOT if is_hidden(pid) else "",
         )
+        if reading.is_new_container and any(it.former_labels for it in own) and proxy.hosts:
+            machine = current.table(own_pid()).network
+            if not {80, 443} <= {it.port for it in machine.listening}:
+                reading = replace(reading, former_ports=answered_ports(machine.addresses))
         upstreams = reading.upstreams
         # A name is looked up only if it may explain a connection to another machine.
         is_remote = any(it.host and not it.host.startswith(("127.", "::1")) for it in peers)

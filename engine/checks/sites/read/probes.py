@@ -20,6 +20,7 @@ from engine.host.identity import own_pid
 from engine.host.local import HOST, Endpoint
 from engine.host.processes import network_of, path_in_root
 from engine.host.readings import reading
+from engine.topology.model import PortState
 from engine.topology.proxy.model import Address
 
 TIMEOUT_S = 10.0
@@ -40,6 +41,8 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
         PermissionError: The proxy's network namespace cannot be entered.
     """
     began_s, site = clock.monotonic_s(), target.site
+    if site.port_state is PortState.DEAD_END:
+        return ProbeResult(site.port_problem, is_failure=True, is_connected=False)
     if target.why_unchecked:
         if error := _connection_error(site.address or Address(), network_pid):
             return ProbeResult(os.strerror(error).lower(), is_failure=True, is_connected=False)

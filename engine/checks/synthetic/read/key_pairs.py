@@ -36,7 +36,7 @@ def find_mismatches(
             path: it for path in named for it in parse_certificates(_read(pid, path).encode())[:1]
         }
         if not (unserved := _unserved(config, leaves, served)):
-            return ()
+            return _missing(pid, config, served)
         texts = ((path, _read(pid, path)) for path in config.tls_files)
         keys = {path: public_keys_in(text) for path, text in texts if "PRIVATE KEY" in text}
     except (OSError, ValueError):
@@ -54,6 +54,21 @@ def find_mismatches(
         KeyMismatch((path, key), leaves[path].issuer, tuple(names))
         for path, names in hosts.items()
         if (key := _key_file_of(path, list(keys), unused))
+    )
+
+
+def _missing(
+    pid: int, config: ProxyConfig, served: Mapping[str, Certificate]
+) -> tuple[KeyMismatch, ...]:
+    """Return the absent certificates of the hosts that have no other, and present one for another name."""
+    hosts: dict[str, list[str]] = {}
+    for host in config.hosts:
+        names = [it for it in host.names if it in served and not served[it].covers(it)]
+        paths = host.certificates if names else ()
+        if paths and not any("$" in it or _read(pid, it) for it in paths):
+            hosts.setdefault(paths[0], []).extend(names)
+    return tuple(
+        KeyMismatch((path, ""), "", tuple(names), is_missing=True) for path, names in hosts.items()
     )
 
 

@@ -1,0 +1,56 @@
+"""Finds a container that has created its data anew, because its volume is mounted at another path."""
+
+import os
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from itertools import islice
+from pathlib import PurePosixPath
+
+from engine.host.processes import arguments_of, path_in_root, proc_link
+from engine.topology.proxy.container_records import ContainerMount, ContainerRecord, UnusedVolume
+
+MAX_DIRECTORIES, MAX_ENTRIES, MIN_SHARED = 32, 256, 3
+_ANONYMOUS = re.compile(r"[\da-f]{64}")
+
+
+def find_unused_volume(record: ContainerRecord, variables: Iterable[str]) -> UnusedVolume | None:
+    """Compare the idle volumes of a running container with the directories that its settings name."""
+    volumes = (it for it in record.mounts if it.volume and _is_kept(it) and not it.is_read_only)
+    idle = {
+        it: found
+        for it in volumes
+        if (found := _entries(record.pid, it.target)) and max(found.values()) < record.started_s
+    }
+    if not idle:
+        return None
+    words = (proc_link(record.pid, "cwd"), *arguments_of(record.pid), *variables)
+    paths = (PurePosixPath(it.rpartition("=")[2]) for it in words)
+    named = dict.fromkeys(
+        str(at) for it in paths if it.is_absolute() for at in (it, *it.parents[:-1])
+    )
+    for directory in islice(named, MAX_DIRECTORIES):
+        if directory == "/" or ((holder := record.mount_of(directory)) and _is_kept(holder)):
+            continue
+        new = {
+            name
+            for name, at_s in _entries(record.pid, directory).items()
+            if at_s >= record.created_s
+        }
+        for mount, old in idle.items():
+            if len(new & old.keys()) >= max(MIN_SHARED, len(new) * 2 / 3):
+                return UnusedVolume(mount, directory)
+    return None
+
+
+def _is_kept(mount: ContainerMount) -> bool:
+    return not _ANONYMOUS.fullmatch(mount.volume)
+
+
+def _entries(pid: int, directory: str) -> dict[str, float]:
+    """Return when each entry of a container's directory was last written."""
+    with suppress(OSError, ValueError), os.scandir(path_in_root(pid, directory)) as found:
+        return {
+            it.name: it.stat(follow_symlinks=False).st_mtime for it in islice(found, MAX_ENTRIES)
+        }
+    return {}
