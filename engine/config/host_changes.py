@@ -268,6 +268,7 @@ def _removals(
         there = scan.found.get(spec.workload)
         # A pattern that matches only the project must not drop a service that joined without it.
         shown = (former_names(there) or (there.name,)) if there else ()
+        shown += (there.name,) if there and there.name in config.exclude else ()
         is_discovered = spec.found is not None and spec.name not in settings.resources
         if is_discovered and (binding is None or config.leaves_out(binding, spec.name, *shown)):
             yield removal, 0.0

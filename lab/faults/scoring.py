@@ -285,7 +285,7 @@ def _fits_container_fault(text: str, claims: str, attempt: Attempt) -> bool:
     effects = [DIRECT_EFFECTS[attempt.fault.action]]
     effects += [_NO_START] if changed & down else []
     effects += ["health|starting"] if changed & unhealthy else []
-    return bool(changed and re.search("|".join(effects), claims, re.IGNORECASE))
+    return bool(changed and re.search("|".join(effects), text, re.IGNORECASE))
 
 
 def _names_change(text: str, attempt: Attempt) -> bool:
