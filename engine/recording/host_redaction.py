@@ -148,7 +148,8 @@ class HostRedactor:
         settings = ["" if is_log or not _is_setting(it) else it for it in lines]
         if SECRET_HINT.search(text) or "@" in text or "secure_link" in text:
             for index, name, secret in named_secrets([_suspect(it) for it in settings]):
-                lines[index] = self._without_setting(lines[index], name, secret)
+                if not _is_section(lines, index):
+                    lines[index] = self._without_setting(lines[index], name, secret)
         pieces[::2] = map(self._line, self._words(lines) if "\0" in text else lines)
         return "".join(pieces)
 
@@ -193,6 +194,12 @@ class HostRedactor:
 def _is_kernel_table(it: StoredAnswer) -> bool:
     is_file = it.reading == "file.bytes" and is_table(path_of(it))
     return is_file or it.reading.startswith("socket.") or it.reading == "process.line"
+
+
+def _is_section(lines: list[str], index: int) -> bool:
+    """Check for a YAML key that only opens a mapping. Without it, the file would not parse."""
+    found = re.fullmatch(r"( *)[A-Za-z][A-Za-z_-]{0,30}:\s*", lines[index])
+    return found is not None and "".join(lines[index + 1 : index + 2]).startswith(f"{found[1]} ")
 
 
 def _is_setting(line: str) -> bool:

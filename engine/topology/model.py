@@ -32,7 +32,7 @@ class PortState(StrEnum):
     DEAD_END = "dead_end"
     """The port is published, but the container does not listen where it leads."""
     WITHDRAWN = "withdrawn"
-    """A new container no longer publishes the port, which may be intended."""
+    """A new container does not publish the port that visitors probably use, which may be intended."""
 
 
 class MapPart(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -147,7 +147,7 @@ class Site(MapPart, frozen=True):
         """Why that port does not lead to the proxy's container, or ""."""
         return {
             PortState.DEAD_END: f"the published port {self.web_port} leads to no listener",
-            PortState.WITHDRAWN: f"port {self.web_port} is no longer published",
+            PortState.WITHDRAWN: f"port {self.web_port} is not published",
         }.get(self.port_state, "")
 
     @property

@@ -42,10 +42,20 @@ def with_port_states(
         elif (
             port not in taken
             and proxy.is_new_container
-            and (last is not PortState.UNUSED or port in proxy.former_ports)
+            and (last is not PortState.UNUSED or _seems_mistyped(site, proxy))
         ):
             state = PortState.WITHDRAWN
         yield site if state is site.port_state else replace(site, port_state=state)
+
+
+def _seems_mistyped(site: Site, proxy: ServiceReading) -> bool:
+    """Check for a web port that is published under an unlikely number, as in ``433:443``.
+
+    Where the usual port is free, another one is chosen to be unprivileged, and for both schemes.
+    """
+    ports = _ports_of(site, proxy) if site.address and site.address.port == site.web_port else ()
+    has_other = site.is_tls and any(at.port == to == 80 for at, to in proxy.forwarded.items())
+    return any(has_other or it < 1_024 for it in ports)
 
 
 def _reachable(proxy: ServiceReading) -> set[int]:

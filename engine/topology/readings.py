@@ -35,8 +35,7 @@ class ServiceReading(msgspec.Struct, frozen=True, kw_only=True):
     forwarded: Mapping[Address, int] = {}
     """The port in the container to which each of them leads."""
     is_new_container: bool = False
-    former_ports: frozenset[int] = frozenset()
-    """For a proxy in a new container, the ports on which the machine has lately served clients."""
+
     accepted: frozenset[Address] = frozenset()
     """The listeners of other processes whose connections the service handles, as a PM2 cluster does."""
     peers: frozenset[Address] = frozenset()

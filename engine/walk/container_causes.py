@@ -1,6 +1,7 @@
 """Describes the problems of containers, with the setting that decides each. No I/O."""
 
 import errno
+import posixpath
 import re
 import shlex
 from collections.abc import Iterator
@@ -233,16 +234,16 @@ def _bearing(
         )
     paths = [cause.object.name] if cause.object.kind == "path" else []
     paths += error.paths if is_guess else ()
-    if mount := next(filter(None, map(record.mount_of, paths)), None):
-        kind = f"{'read-only ' * mount.is_read_only}{'volume' if mount.volume else 'host path'}"
-        yield (
-            record.located(
-                f"{mount.target} is the {kind} {mount.volume or mount.source}",
-                f"volumes/{mount.target}",
-            )
-            + "."
+    mount = next(filter(None, map(record.mount_of, paths)), None)
+    is_unwritable = is_guess and error.number == errno.EROFS
+    if is_guess and not paths and error.number in (errno.EROFS, errno.EACCES):
+        # The error has a relative path, which is probably in the container's volume.
+        mount = next(
+            (it for it in record.mounts if it.volume and it.is_read_only == is_unwritable), None
         )
-    if cause.check == walk_causes.FILE_SYSTEM.id and not mount:
+    if mount:
+        yield mount_text(record, mount.target)
+    if (is_unwritable or cause.check == walk_causes.FILE_SYSTEM.id) and not mount:
         yield set_in(record, "read_only")
     if cause.check == catalogue.DENIED_PATH.id or (is_guess and error.number == errno.EACCES):
         yield set_in(record, "user")
@@ -255,6 +256,15 @@ def _bearing(
         yield f"The error names {_variables(record, names)}."
     if not service.is_running:
         yield from (set_in(record, it) for it in ("entrypoint", "command"))
+
+
+def mount_text(record: ContainerRecord, path: str) -> str:
+    """Return a sentence on the mount that holds a path, or on its lack."""
+    if (mount := record.mount_of(path)) is None:
+        return f"{record.located(f'No mount of {record.name}', 'volumes')} holds {posixpath.dirname(path)}."
+    kind = f"{'read-only ' * mount.is_read_only}{'volume' if mount.volume else 'host path'}"
+    text = f"{mount.target} is the {kind} {mount.volume or mount.source}"
+    return f"{record.located(text, f'volumes/{mount.target}')}."
 
 
 def set_in(record: ContainerRecord, key: str) -> str:

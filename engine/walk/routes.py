@@ -107,12 +107,13 @@ class ContainerRoutes:
     def _closed_socket(self) -> Cause | None:
         """Return why the proxy cannot open the socket from which it reads the labels."""
         proxy, path = self.page.site.proxy, self._config.label_socket
-        test = self._system.test_path(proxy, path, writes=True) if path else None
+        tests = (self._system.test_path(proxy, path, writes=it) for it in (False, True) if path)
+        test = next((it for it in tests if it and it.problem), None)
+        if test is None:
+            return None
         # A socket is usually mounted read-only, which does not prevent a connection.
-        if (
-            test is None
-            or test.problem is None
-            or not self._system.connect(proxy, Address(path=path))
+        if test.problem is not PathProblem.MISSING and not self._system.connect(
+            proxy, Address(path=path)
         ):
             return None
         if test.problem is PathProblem.READ_ONLY:

@@ -53,7 +53,7 @@ SPECIFIC_CLAIMS: dict[str, set[str]] = {
     r"has that name too|ambiguous": {"duplicate"},
     r"rejects the login|wrong password": {"password", "value"},
     r"runs as|permission": {"user", "owner", "mode", "mount"},
-    r"read-only": {"read-only", "mount"},
+    r"is read-only": {"read-only", "mount"},
     r"anew": {"mount", "value"},
 }
 """The only actions, or changed parts of a setting, for which each claim can be true."""

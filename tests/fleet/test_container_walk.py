@@ -93,7 +93,7 @@ class Host:
     def app(self, listen="8000", **settings):
         self.up("shop", app=self.nginx("app.conf", listen) | {"labels": LABELS} | settings)
 
-    def proxy(self, kind, upstream="app:8000"):
+    def proxy(self, kind, upstream="app:8000", **settings):
         if kind == "traefik":
             socket = f"{self.machine.folder}/docker.sock:/var/run/docker.sock"
             own = {
@@ -106,7 +106,10 @@ class Host:
             own = {"command": ["caddy", "run", "--config", "/etc/Caddyfile"], "volumes": [mount]}
         else:
             own = self.nginx("edge.conf", "80", "shop.test", f"proxy_pass http://{upstream}")
-        self.up("edge", **{kind: own | {"networks": {"front": {"ipv4_address": "10.99.0.200"}}}})
+        self.up(
+            "edge",
+            **{kind: own | settings | {"networks": {"front": {"ipv4_address": "10.99.0.200"}}}},
+        )
 
     def awaits(self, *statuses):
         curl = (
@@ -223,3 +226,22 @@ def test_a_backend_of_caddy_is_found_by_its_name(host):
     cause = host.walk()["cause"]
     assert cause["check"] == "walk.network"
     assert host.position("shop.yaml", "  networks:") in cause["summary"]
+
+
+def test_a_published_port_that_leads_to_no_listener_is_an_outage(host):
+    host.app()
+    host.proxy("nginx", ports=["80:8080"])
+    assert host.position("edge.yaml", "ports:") in host.cause("walk.address", 200)["summary"]
+    host.proxy("nginx", ports=["80:80"])
+    host.awaits(200)
+    assert host.walk()["state"] == "up"
+
+
+def test_a_site_that_a_deploy_has_dropped_is_still_explained(host):
+    host.proxy("traefik")
+    host.app()
+    host.app(labels=LABELS | {RULE: "Host(`shpo.test`)"})
+    host.awaits(404)
+    walk = host.walk()
+    assert walk["state"] == "unknown"  # No name server sends visitors here.
+    assert host.position("shop.yaml", "shpo") in walk["cause"]["summary"]

@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 from engine.host.processes import arguments_of, path_in_root, proc_link
 from engine.topology.proxy.container_records import ContainerMount, ContainerRecord, UnusedVolume
 
-MAX_DIRECTORIES, MAX_ENTRIES, MIN_SHARED = 32, 256, 3
+MAX_DIRECTORIES, MAX_ENTRIES, MIN_SHARED = 64, 256, 3
 _ANONYMOUS = re.compile(r"[\da-f]{64}")
 
 
@@ -24,10 +24,13 @@ def find_unused_volume(record: ContainerRecord, variables: Iterable[str]) -> Unu
     }
     if not idle:
         return None
-    words = (proc_link(record.pid, "cwd"), *arguments_of(record.pid), *variables)
+    words = (proc_link(record.pid, "cwd"), *variables, *arguments_of(record.pid))
     paths = (PurePosixPath(it.rpartition("=")[2]) for it in words)
     named = dict.fromkeys(
-        str(at) for it in paths if it.is_absolute() for at in (it, *it.parents[:-1])
+        str(at)
+        for it in paths
+        if it.is_absolute() and ":" not in str(it)
+        for at in (it, *it.parents[:-1])
     )
     for directory in islice(named, MAX_DIRECTORIES):
         if directory == "/" or ((holder := record.mount_of(directory)) and _is_kept(holder)):

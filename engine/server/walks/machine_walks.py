@@ -26,6 +26,7 @@ from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Site, SystemMap
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
+from engine.walk.container_causes import mount_text
 from engine.walk.dropped_sites import dropped_sites
 from engine.walk.model import Cause, FailedVisits, Step, StepResult, Walk, WalkedService
 from engine.walk.read.remote import FleetSystem
@@ -151,6 +152,8 @@ class _Machine:
                 (site.proxy,),
                 check=found.check,
             )
+            if (proxy := self._services.get(site.proxy)) and proxy.record:
+                cause = cause.with_evidence(mount_text(proxy.record, found.object.name))
             return Walk(
                 site.name,
                 Availability.DOWN,

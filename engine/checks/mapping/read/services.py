@@ -6,7 +6,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.mapping.read.former_ports import answered_ports
 from engine.checks.mapping.read.settings import (
     NameCache,
     read_hosts_file,
@@ -150,10 +149,6 @@ class ServiceReader:
             proxy=proxy,
             error=_NEEDS_ROOT if is_hidden(pid) else "",
         )
-        if reading.is_new_container and any(it.former_labels for it in own) and proxy.hosts:
-            machine = current.table(own_pid()).network
-            if not {80, 443} <= {it.port for it in machine.listening}:
-                reading = replace(reading, former_ports=answered_ports(machine.addresses))
         upstreams = reading.upstreams
         # A name is looked up only if it may explain a connection to another machine.
         is_remote = any(it.host and not it.host.startswith(("127.", "::1")) for it in peers)
