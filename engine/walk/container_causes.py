@@ -91,14 +91,11 @@ class LinkCauses:
     def _separation(
         self, caller: WalkedService, own: ContainerRecord, target: ContainerRecord
     ) -> Cause:
-        def is_disconnected(it: ContainerRecord) -> bool:
-            return len(it.networks) < max(1, len(it.entries("networks")))
-
-        stayed, left = sorted((own, target), key=lambda it: (is_disconnected(it), it.created_s))
+        stayed, left = sorted((own, target), key=lambda it: (it.is_disconnected, it.created_s))
         text = f"{left.name} ({_networks(left)}) shares no network with {stayed.name} ({_networks(stayed)})."
         subject = CheckedObject("network", ", ".join(sorted(stayed.networks)))
         cause = self._cause(catalogue.NO_NETWORK, subject, text, caller, left)
-        if is_disconnected(left) and left.positions:
+        if left.is_disconnected and left.positions:
             return cause.with_evidence(
                 f"{left.located('Its definition', 'networks')} has more networks than the container."
             )
@@ -198,6 +195,18 @@ def unused_volume(service: WalkedService) -> Cause | None:
     subject, command = CheckedObject("volume", mount.volume), shlex.join(("ls", "-l", mount.source))
     cause = Cause(True, subject, text, command, (service.name,), True, walk_causes.UNUSED_VOLUME.id)
     return cause.with_evidence("The earlier files are still in that volume.")
+
+
+def redefinition(service: WalkedService) -> Cause | None:
+    """Return a failing container's new definition as the suspect."""
+    if (record := service.record) is None or not record.former_labels:
+        return None
+    minutes = max(1, round((service.read_s - record.created_s) / 60))
+    text = (
+        f"{record.name} got {record.located('a changed definition', '')} about {minutes} min ago."
+    )
+    subject, kind = CheckedObject("service", service.name), walk_causes.LOGGED_ERROR.id
+    return Cause(False, subject, text, service.log_command, (service.name,), check=kind)
 
 
 def label_text(record: ContainerRecord, label: str) -> str:

@@ -20,7 +20,7 @@ from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
 from engine.walk import waits
 from engine.walk.addresses import WEB_PORTS, is_local, is_same, parsed, shown
-from engine.walk.container_causes import with_settings
+from engine.walk.container_causes import redefinition, with_settings
 from engine.walk.containers import ContainerTests
 from engine.walk.denials import blocks_connection, denial_cause
 from engine.walk.errors import (
@@ -155,6 +155,7 @@ class Inquiry:
         yield from self._unmapped_backends(name, proxy) if proxy and not own else ()
         if own or proxy or directory:
             yield unproven_cause(service, next(iter(own), None), self._system, directory)
+            yield redefinition(service) if proxy else None
 
     def _halted(self, name: str, processes: Sequence[ProcessState]) -> Iterator[Cause]:
         """Yield the signal or the cgroup that keeps a service's processes from running."""

@@ -114,11 +114,13 @@ def walk_site(
         return ended(state, f"responds ({what}), but its application logs an error", found.cause)
     if result.is_complete and (file := unfinished_index(page, system)):
         return ended(Availability.DOWN, f"serves an incomplete page ({what})", file)
-    if hidden := dead or inquiry.containers.hidden_problem(site.callees):
+    if hidden := suspected(dead) or inquiry.containers.hidden_problem(site.callees):
         summary = (
             without_backend if dead else f"responds ({what}), but a container behind it has failed"
         )
-        return ended(Availability.UNKNOWN, summary, suspected(hidden))
+        return ended(
+            Availability.DOWN if hidden.is_confirmed else Availability.UNKNOWN, summary, hidden
+        )
     state, summary = _behind_firewall(*_verdict(result, what, visits), firewall)
     return ended(state, summary, firewall.cause or cause)
 

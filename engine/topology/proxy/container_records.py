@@ -108,6 +108,11 @@ class ContainerRecord(msgspec.Struct, frozen=True, kw_only=True):
         return self.state is ContainerState.RUNNING
 
     @property
+    def is_disconnected(self) -> bool:
+        """Whether it has fewer networks than its definition."""
+        return len(self.networks) < max(1, len(self.entries("networks")))
+
+    @property
     def addresses(self) -> set[str]:
         return {it.address for it in self.networks.values() if it.address}
 
