@@ -10,6 +10,7 @@ import re
 __all__ = [
     "first_clause",
     "is_upstream_error",
+    "shorten_statement",
     "truncate_log_line",
     "truncate_middle",
     "unwrap_upstream_error",
@@ -18,9 +19,18 @@ __all__ = [
 CUT = "…"
 _ASIDE = re.compile(r" \((?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")
+_FILE_LINES = re.compile(r" \(/[^()]{1,500}:\d{1,9}\)")
+_CONSEQUENCE = re.compile(r", so [^“”]{1,200}$|(?<=: )[^:,“”]{1,100}, because (?=the )")
+_QUOTATION = re.compile(r"(?<=“)[^“”]+(?=”)")
+_STATUS = re.compile(r"(?: \(\w{1,20}\)|; [\w ]{1,30})?$")
+"""A qualifier of a whole statement, such as ``(suspected)``."""
+MIN_QUOTED = 40
+"""A shorter rest of a quotation would not show its error."""
 _HEAD = re.compile(
     # Logger prefixes: times, numbers, IDs and levels, in any brackets.
-    r"^(?:[\W_]*(?:<(?:time|number|id|hex|address)>|(?i:emerg|alert|crit(?:ical)?|error|warn(?:ing)?|notice|info))"
+    # A native stack frame keeps its number and address, by which it is recognized.
+    r"^(?!(?:<number>:|#<number>) +<hex> )"
+    r"(?:[\W_]*(?:<(?:time|number|id|hex|address)>|(?i:emerg|alert|crit(?:ical)?|error|warn(?:ing)?|notice|info))"
     r"(?=[\W_]|$))+[\W_]*"
 )
 _WRAPPER = re.compile(r"^[^:<>]{1,40}: +[^\w<]{0,2}(?=[\w<])")
@@ -92,6 +102,28 @@ def truncate_middle(text: str, most: int) -> str:
         return text
     tail = (most - 1) * 3 // 5
     return f"{text[: most - 1 - tail]}{CUT}{text[len(text) - tail :]}" if tail > 0 else text[:most]
+
+
+def shorten_statement(text: str, most: int) -> str:
+    """Shorten a sentence about a cause to the given number of characters, so that it stays readable.
+
+    It loses its references to files, its consequence, the start of a quotation and its last words,
+    in that order. A final qualifier is kept.
+    """
+    if len(text) <= most:
+        return text
+    body = _STATUS.sub("", text)
+    status = text[len(body) :]
+    most -= len(status)
+    for detail in (_FILE_LINES, _CONSEQUENCE):
+        body = detail.sub("", body) if len(body) > most else body
+    quoted = max(_QUOTATION.findall(body), key=len, default="")
+    if len(body) > most and len(quoted) > MIN_QUOTED:
+        end = quoted[-max(MIN_QUOTED, len(quoted) - (len(body) - most) - len(CUT)) :]
+        body = body.replace(quoted, CUT + end.split(" ", 1)[-1])
+    if len(body) > most:
+        body = body[: max(0, most - len(CUT))].rsplit(" ", 1)[0].rstrip(",;:.") + CUT
+    return body + status
 
 
 def first_clause(text: str) -> str:

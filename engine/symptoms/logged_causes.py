@@ -29,6 +29,9 @@ FAILING_RELEASE_MS = 600_000
 """How long a release stays suspect if the orchestrator reports that no instance of it works. A leak or a failing probe takes minutes to show."""
 LOG_DELAY_MS = 2_000
 """Time for the last log lines about a fault to arrive after the fault has ended."""
+EXIT_DELAY_MS = 5_000
+"""Time for a status report to show the exit of a process, after its last log line."""
+OUT_OF_MEMORY = "memory-used-up"
 MIN_REPEATS = 3
 RECENT_MS = 15_000
 START_SCRIPTS_MS = 15_000
@@ -114,7 +117,13 @@ def _cause_line_within(
     said = window.logs(service, max(now_ms - span_ms, recovered_ms), now_ms)
     lately = [it for it in said if it.cause and it.level in HIGH_SEVERITY_LEVELS]
     # A cause that is often transient, such as a lock, must be logged repeatedly.
-    lately = [it for it in lately if it.count >= MIN_REPEATS or not CAUSES[it.cause].may_pass]
+    lately = [
+        it
+        for it in lately
+        if it.count >= MIN_REPEATS
+        or not CAUSES[it.cause].may_pass
+        or was_fatal(it, window, service)
+    ]
     if released_ms(window, service, now_ms) is not None:
         lately = [it for it in lately if not CAUSES[it.cause].may_come_with_release]
     if any(it.cause == DEPENDENCY_FAILURE for it in lately) and _has_failing_dependency(
@@ -129,6 +138,14 @@ def _cause_line_within(
         return None
     everyday = {it.template for it in window.logs(service, 0, now_ms - NEW_LINE_MS - 1)}
     return next((it for it in lately if it.template not in everyday), None)
+
+
+def was_fatal(line: LogCount, window: SlidingWindow, service: ServiceName) -> bool:
+    """Check whether ``service`` ran out of memory and exited, so that it could not repeat ``line``."""
+    at_ms = window.last_logged_ms(service, line.template) if line.cause == OUT_OF_MEMORY else None
+    return at_ms is not None and not all(
+        window.alive_since(service, at_ms - LOG_DELAY_MS, at_ms + EXIT_DELAY_MS)
+    )
 
 
 def _is_store(window: SlidingWindow, service: ServiceName) -> bool:

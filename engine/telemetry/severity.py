@@ -61,11 +61,12 @@ _REGISTERED = re.compile(
 """Words before an exception name that show that it is only mentioned, not thrown."""
 _NUMBER = r"(?:\d+|<number>)"
 _FRAME = re.compile(
-    # The JVM and .NET; JavaScript; Python; Go; Ruby.
+    # The JVM and .NET; JavaScript; Python; Go; Ruby; native code.
     r"\s*(?:at [^\s(]{1,300}\(|at [^(]{1,300} \([^()]{0,300}(?:\d|<|native)"
     rf"|at (?:async )?\S{{1,300}}:{_NUMBER}:{_NUMBER}$"
     rf"|File (?:\"|<text>).{{0,300}}line |\.\.\. {_NUMBER} (?:more|common frames)"
-    rf"|goroutine {_NUMBER} ?\[|from \S{{1,300}}:{_NUMBER}:in )"
+    rf"|goroutine {_NUMBER} ?\[|from \S{{1,300}}:{_NUMBER}:in "
+    rf"|(?:{_NUMBER}:|#{_NUMBER}) +(?:0x[0-9a-f]{{6,16}}|<hex>)(?: |$))"
 )
 _THROWN = re.compile(
     # An exception class, recognized by its suffix or by its module.

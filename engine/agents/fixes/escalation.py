@@ -15,6 +15,7 @@ from engine.symptoms.logged_causes import (
     is_unmanaged,
     line_needing_operator,
     released_ms,
+    was_fatal,
 )
 from engine.symptoms.new_errors import repeats_exception
 from engine.symptoms.orchestrator_findings import finding_needing_operator
@@ -57,6 +58,7 @@ def needs_escalation(
         or fails_since_start(window, service, now_ms)
         or fails_only_on_some_routes(window, service, now_ms)
     )
+    throws = throws or _was_restarted_for_memory(window, service, now_ms)
     users_fail = user_impact_since_ms(window, now_ms) is not None
     is_unexplained = lacks_reason_to_restart(window, service, now_ms)
     if is_unexplained and service in window.checks.delayed:
@@ -83,6 +85,14 @@ def needs_escalation(
         return False
     found = plan((suspected,), window, manifest, now_ms, now_ms, frozenset(), catalogue)
     return found is None or any(isinstance(it, RestartService) for it in found.actions)
+
+
+def _was_restarted_for_memory(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether ``service`` ran out of memory, and its orchestrator has already tried a restart."""
+    view, line = window.life(service), find_cause_line(window, service, now_ms)
+    if view is None or line is None:
+        return False
+    return view.life.again and was_fatal(line, window, service)
 
 
 def _throws_for_site(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:

@@ -25,7 +25,7 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.symptoms.call_graph import with_dependencies
-from engine.symptoms.logged_causes import find_cause_line
+from engine.symptoms.logged_causes import find_cause_line, was_fatal
 from engine.symptoms.suppression import RECOVERY_WAIT_MS, is_stopped, restart_block_reason
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -129,8 +129,10 @@ def _restart_of(service: ServiceName, view: IncidentView) -> GenericAction | Non
 def exhausted_resource(service: ServiceName, window: SlidingWindow, now_ms: int) -> str:
     """Return which of its own pools, or its heap, ``service`` logs as exhausted, or an empty string."""
     line = find_cause_line(window, service, now_ms)
-    is_own = line is not None and not _NOT_ITS_OWN.search(line.template)
-    return _RESOURCES.get(line.cause, "") if line is not None and is_own else ""
+    if line is None or _NOT_ITS_OWN.search(line.template):
+        return ""
+    # An exit has freed the heap already.
+    return "" if was_fatal(line, window, service) else _RESOURCES.get(line.cause, "")
 
 
 def is_kept_busy(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:

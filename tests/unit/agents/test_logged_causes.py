@@ -11,6 +11,7 @@ from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import DETECTION, RESOLUTION
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
+from tests.unit.agents.checked_site import WEB, Site
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 LINE = "write failed: No space left on device"
@@ -272,3 +273,15 @@ def test_a_service_that_is_out_of_memory_is_restarted_although_its_health_check_
     assert [(it.status, len(it.attempts)) for it in swarm.incidents] == [
         (IncidentStatus.RECOVERED, 1)
     ]
+
+
+@pytest.mark.parametrize("exits", [False, True])
+def test_one_line_about_memory_is_a_cause_only_if_the_process_exits(exits: bool) -> None:
+    site = Site()
+    window = site.windows[0]
+    window.add(LogObservation(site.now_ms, WEB, "critical", "out of memory", 1, "memory-used-up"))
+    if exits:
+        site.kill(WEB)
+    site.run(3)
+
+    assert (find_cause_line(window, WEB, site.now_ms) is not None) == exits

@@ -2,6 +2,7 @@
 
 import pytest
 
+from engine.core.truncate import truncate_log_line
 from engine.telemetry.severity import (
     HIGH_SEVERITY,
     LOW_SEVERITY,
@@ -89,6 +90,8 @@ def test_ordinary_lines_do_not_look_like_failures(line: str) -> None:
         "    at async /app/ledger.js:77:12",
         '  File "/app/ledger.py", line 77, in book',
         "\t... 12 more",
+        " 5: 0x7fbe738fbd65  [/lib/x86_64-linux-gnu/libnode.so.108]",
+        "#3  0x00007fbe738fbd65 in abort () from /lib/libc.so.6",
         "goroutine 71 [running]:",
         "\tfrom /app/ledger.rb:77:in 'book'",
     ],
@@ -114,3 +117,8 @@ def test_a_template_keeps_the_form_of_its_first_line() -> None:
     assert miner.is_failure(numbers[0])
     assert not miner.is_failure(miner.number("served order 7"))
     assert not miner.is_failure(0)
+
+
+def test_a_truncated_native_frame_is_still_a_frame() -> None:
+    line = mask_variables(f"6: 0x7fbe738fbd65 heap::Collect({'heap::Space, ' * 20})")
+    assert is_frame(truncate_log_line(line, 120))
