@@ -20,7 +20,7 @@ from engine.notify.engine_status import (
     PageOutline,
 )
 from engine.notify.message import NotificationMessage, to_plain_line
-from engine.notify.novelty import CauseHistory, FailureHistory, fault_of
+from engine.notify.novelty import CauseHistory, FailureHistory, fault_of, is_same_request
 from engine.stream.findings import REPEATED_CRASH_CHECK
 from engine.summary.phrases import join_with_and
 
@@ -280,7 +280,11 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         self._ask(case, trouble, now_ms)
         if case.causes.is_other_failure(trouble):
             case.faults.pop(fault_of(trouble), None)
-        if case.causes.observe(trouble):
+        # A more precise cause would page again for the same decision, so it is announced afterwards.
+        is_deferred = not case.causes.is_repeat and is_same_request(
+            case.open.get(trouble.key), trouble
+        )
+        if not is_deferred and case.causes.observe(trouble):
             self._revise(case)
             if case.open.keys() <= {trouble.key} and trouble.since_ms:
                 case.since_ms = trouble.since_ms

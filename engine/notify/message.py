@@ -7,7 +7,7 @@ import msgspec
 
 from engine.core.codec import digest_of, encode
 from engine.core.installation import COMMAND
-from engine.core.truncate import truncate_middle
+from engine.core.truncate import CUT, shorten_statement, truncate_middle
 from engine.notify.engine_status import (
     TRACE,
     EscalationAlarm,
@@ -24,6 +24,8 @@ from engine.summary.formatting import capitalize_first, format_time_span
 
 MAX_TEXT_CHARACTERS = 300
 """Maximum length of one piece of external text."""
+MIN_TITLE_CHARACTERS = 80
+"""Room for the title in a headline, however long the next step is."""
 RUN_PREFIX = "Run: "
 """The start of a next step that consists of a shell command."""
 MAX_TRACE_LINE = 160
@@ -136,22 +138,27 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def subject(self) -> str:
         """Return the subject line without the state, such as ``[shop #12] payments crashed``."""
-        return to_plain_line(f"{self._prefix} {'Warning: ' if self.warnings else ''}{self.title}")
+        subject = f"{self._prefix} {'Warning: ' if self.warnings else ''}{self.title}"
+        return to_plain_line(shorten_statement(subject, MAX_TEXT_CHARACTERS))
 
     def headline(self) -> str:
         """Return the state, the title and the next step in one line.
 
         Example: ``[shop #12] Escalated. payments crashed. Restart it.``
         """
-        if (
-            self.is_headline_cut
-            and self.stage is NotificationStage.ASKS
-            and not self.announces_note
-        ):
+        if not self.is_headline_cut or self.announces_note:
+            return to_plain_line(self._whole_headline)
+        if self.stage is NotificationStage.ASKS:
             # The plan has a field of its own, but the cause and the request have none.
-            request = _DEFAULT_ADVICE[self.stage]
-            return to_plain_line(f"{_sentences(self.heading, self.title, request)}.")
-        return to_plain_line(self._whole_headline)
+            ending = f". {_DEFAULT_ADVICE[self.stage]}."
+        elif self.advice == _DEFAULT_ADVICE[NotificationStage.MENDING]:
+            ending = "."
+        else:
+            ending = self._whole_headline.removeprefix(_sentences(self.heading, self.title))
+        room = MAX_TEXT_CHARACTERS - len(f"{self.heading}. {ending}")
+        title = shorten_statement(self.title, max(room, MIN_TITLE_CHARACTERS))
+        ending = ending.removeprefix(".") if title.endswith(CUT) else ending
+        return to_plain_line(_sentences(self.heading, title) + ending)
 
     @property
     def heading(self) -> str:
@@ -161,7 +168,7 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def is_headline_cut(self) -> bool:
-        """Whether the headline has lost its plan or its middle, which usually is the cause."""
+        """Whether the headline has lost its plan or a part of its cause."""
         return len(self._whole_headline) > MAX_TEXT_CHARACTERS
 
     @property

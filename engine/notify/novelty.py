@@ -5,7 +5,13 @@ from collections.abc import Collection, Iterable
 import msgspec
 
 from engine.core.types import ChangeVerdict
-from engine.notify.engine_status import EscalationAlarm, Failure, NotificationStage, OpenProblem
+from engine.notify.engine_status import (
+    EscalationAlarm,
+    Failure,
+    FieldLabel,
+    NotificationStage,
+    OpenProblem,
+)
 
 MAX_RETURNS = 3
 """Maximum number of notifications for a fault that alternates with others.
@@ -25,6 +31,17 @@ ALREADY_OPEN = ". Already open: "
 def fault_of(trouble: OpenProblem) -> str:
     """Return a name for an incident's fault that is the same each time the fault occurs."""
     return trouble.fault or trouble.title
+
+
+def is_same_request(before: OpenProblem | None, current: OpenProblem) -> bool:
+    """Check whether an incident still awaits the approval of the same plan, and blames the same service."""
+    if before is None or before.cause is None or current.cause is None:
+        return False
+    return (
+        before.stage is current.stage is NotificationStage.ASKS
+        and before.cause.service == current.cause.service
+        and any(it.label == FieldLabel.DIGEST and it in before.facts for it in current.facts)
+    )
 
 
 def _details_of(trouble: OpenProblem) -> list[str]:

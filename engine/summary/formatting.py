@@ -47,6 +47,7 @@ from engine.telemetry.known_causes import CAUSES
 
 MAX_QUOTED_NOTES = 2
 MAX_SITES_NAMED = 3
+NEARLY_ALL_PERMILLE = 950
 MAX_LAST_CHANGES, LATE_CHANGE_MS = 2, 15_000
 MINUTE_MS, HOUR_MS = 60_000, 3_600_000
 BLAMED_LABEL, CHANGES_LABEL = "Blamed change", "Recent changes"
@@ -239,7 +240,7 @@ def format_user_share(permille: int) -> str:
 
     From 10% on it is rounded to tens, so that a notification is not edited on every measurement.
     """
-    if permille >= 950:
+    if permille >= NEARLY_ALL_PERMILLE:
         return "nearly 100%"
     if permille < 10:
         return "less than 1%"
@@ -248,7 +249,7 @@ def format_user_share(permille: int) -> str:
 
 def format_impact_share(felt: UserImpact) -> str:
     """Format the share of failed requests, such as ``40%`` or ``at least 30%``. A lower bound is rounded down."""
-    if not felt.is_lower_bound or not 10 <= felt.permille < 950:
+    if not felt.is_lower_bound or not 10 <= felt.permille < NEARLY_ALL_PERMILLE:
         return format_user_share(felt.permille)
     return f"at least {10 * (felt.permille // 100) or felt.permille // 10}%"
 
@@ -284,7 +285,8 @@ def describe_impact(account: IncidentSummary) -> str:
         return f"{request_name(felt.subject)} succeed again"
     has_share = felt.permille >= MIN_IMPACT_PERMILLE and not felt.is_probe_only
     share = f"{format_impact_share(felt)} of " if has_share else ""
-    if has_share and _is_share_of_all_sites(account):
+    # If nearly all fail, so do those of the named sites. Other sites may work, and have no access log.
+    if has_share and felt.permille < NEARLY_ALL_PERMILLE and _is_share_of_all_sites(account):
         felt = replace(felt, subject="all monitored")
     lasted = (
         f" for {format_time_span(felt.lasted_ms)}" if felt.lasted_ms and account.is_over else ""

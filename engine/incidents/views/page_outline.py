@@ -14,7 +14,7 @@ from engine.notify.engine_status import (
 )
 from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX, to_plain_line
 from engine.summary.findings import INSPECT_COMMAND
-from engine.summary.formatting import COMPARISON_LABEL, capitalize_first, describe_change
+from engine.summary.formatting import COMPARISON_LABEL, capitalize_first, describe_change, headline
 from engine.summary.model import IncidentSummary
 from engine.summary.walks import failing_hop, stated_walk_cause, walk_advice, walk_command
 
@@ -22,6 +22,8 @@ MAX_HOP_LINES = 2
 MAX_CHANGE_CHARACTERS = 200
 """About five lines on a phone."""
 _APPROVAL = f"approve or reject the plan in {CONSOLE_COMMAND}"
+SHORT_COMMAND, MAX_TITLE_AND_COMMAND = 80, 260
+"""A longer command is in a headline only if the title leaves room for it."""
 _BACKGROUND = (
     *(FieldLabel.SYMPTOM, FieldLabel.AFFECTED, FieldLabel.VERDICT, FieldLabel.DIGEST),
     *(COMPARISON_LABEL, TRACE),
@@ -72,6 +74,8 @@ def manual_step(
     fits = len(command) <= MAX_HEADLINE_COMMAND
     if walked is not None and walked.is_repair and command and fits:
         return NextStep(f"{RUN_PREFIX}{command}", ends_with_command=True)
+    # A long command that only investigates must not displace the cause.
+    fits &= len(command) <= max(SHORT_COMMAND, MAX_TITLE_AND_COMMAND - len(headline(summary)))
     # A walk's other commands and ``inspect`` only show again what the page states.
     is_repeat = command == INSPECT_COMMAND or (finding is not None and finding.check in WALK_CAUSES)
     if advice and (walk_advice(summary) or is_repeat or not fits):

@@ -10,9 +10,11 @@ import aiohttp
 import msgspec
 
 from engine.core.codec import Malformed
+from engine.core.truncate import shorten_statement
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.http import ChannelHttpResponse, send_http_request
 from engine.notify.message import (
+    MAX_TEXT_CHARACTERS,
     NotificationMessage,
     as_text,
     shortened_field,
@@ -48,7 +50,8 @@ def render_ntfy_message(
     title, lines = message.headline(), ["This may be a duplicate."] if again else []
     if len(title) > MAX_TITLE_CHARACTERS and not message.announces_note:
         title = message.heading
-        lines[:0] = filter(None, map(to_plain_line, (message.title, message.advice)))
+        problem = shorten_statement(message.title, MAX_TEXT_CHARACTERS)
+        lines[:0] = filter(None, map(to_plain_line, (problem, message.advice)))
     lines += [
         as_text(it) if it.has_lines else shortened_field(it.label, as_text(it), 400)
         for it in phone_lines(message, zone)

@@ -72,3 +72,20 @@ def test_webhooks_get_the_released_keys() -> None:
 @pytest.mark.parametrize("label", ["Its log says", "Its log said earlier", "Log", "Earlier log"])
 def test_a_log_line_is_recognized_under_its_old_and_new_label(label: str) -> None:
     assert NotificationField(label, "@everyone").is_log_text
+
+
+@pytest.mark.parametrize(
+    ("title", "start", "end"),
+    [
+        (f"A label (/{'a' * 300}.yaml:3) is wrong", "A label is wrong", "is wrong"),
+        (f"A key {'really ' * 20}differs, so {'it fails ' * 18}", "A key", "differs"),
+        (f"db logs “{'prefix ' * 50}access denied”", "db logs “…prefix", "access denied”"),
+        ("word " * 80, "word word", " word…"),
+    ],
+    ids=["file", "consequence", "quotation", "words"],
+)
+def test_a_long_cause_loses_details_and_keeps_its_status(title: str, start: str, end: str) -> None:
+    text = replace(PAGE, title=f"{title} (suspected)").headline()
+
+    assert text.startswith(f"[shop #12] Escalated. {start}")
+    assert text.endswith(f"{end} (suspected). Restart it.")

@@ -7,9 +7,11 @@ from msgspec.structs import replace
 
 from engine.notify.engine_status import (
     EscalationAlarm,
+    FieldLabel,
     NotificationField,
     NotificationStage,
     OpenProblem,
+    StatedCause,
     UnreachableNode,
 )
 from engine.notify.grouping import NotificationGrouper
@@ -204,3 +206,25 @@ def test_an_incident_after_a_change_is_sent_before_its_diagnosis() -> None:
     change = ShownChange(id="ab", service="web", kind="environment", at_ms=now_ms - 11_000)
     waiting = replace(waiting, what_changed=WhatChanged(others=(change,)))
     assert [step(waiting), step(waiting)] == [before + 1, before + 1]
+
+
+@pytest.mark.parametrize(
+    ("service", "plan", "pages"), [("web", "a", False), ("web", "b", True), ("db", "a", True)]
+)
+async def test_a_refined_cause_does_not_page_again_for_the_same_approval(
+    tmp_path: Path, service: str, plan: str, pages: bool
+) -> None:
+    def request(fault: str, service: str, plan: str) -> OpenProblem:
+        return replace(
+            incident(1, fault, NotificationStage.ASKS),
+            cause=StatedCause(service, fault),
+            facts=(NotificationField(FieldLabel.DIGEST, plan),),
+        )
+
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
+        await it.play(5, request("a change", "web", "a"))
+        before, refined = rung(it), request("no network", service, plan)
+        await it.play(5, refined)
+        assert bool(more(it, before)) == pages
+        await it.play(5, replace(refined, stage=NotificationStage.MENDING))
+        assert "no network" in it.office.slack.replies[-1]["text"]
