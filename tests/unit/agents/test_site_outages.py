@@ -8,6 +8,7 @@ from engine.agents.fixes.plan_doubts import restart_doubt
 from engine.checks.mapping.externals import UNRESPONSIVE
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import SITE_DOWN
+from engine.checks.synthetic.key_pairs import KEY_MISMATCH
 from engine.checks.traffic_readings import UNPROBED_ROUTES, FailedRequests
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, CallSpec, FleetStatus
 from engine.consensus.state_machine import IncidentStatus
@@ -442,6 +443,8 @@ def test_a_share_after_a_host_name_does_not_pass_for_that_sites_share(server):
     assert headline(summary).startswith("shop.test: 20% of all monitored requests fail: web")
     assert describe_losses(summary) == "20 of 100 monitored requests failed (20%)"
     assert headline(replace(summary, findings=())).startswith("20% of user requests fail")
+    total = replace(summary, felt=replace(felt, permille=1_000))
+    assert headline(total).startswith("shop.test: nearly 100% of user requests fail")
 
 
 def test_the_failed_visits_of_one_site_are_not_counted_for_the_incident_of_another(server):
@@ -554,3 +557,16 @@ def test_the_symptom_of_a_stopped_database_is_its_site_although_another_failed_f
     summaries = [build_summary(it, server.council) for it in server.incidents]
     assert [it.findings[0].service for it in summaries if "db was" in headline(it)] == [WEB]
     assert WIKI in {it.service for each in summaries for it in each.findings}
+
+
+def test_a_cause_in_the_proxy_keeps_the_incident_of_its_site_open():
+    server = server_with(CHECKS | {it.id: it for it in (SITE_DOWN, KEY_MISMATCH)})
+    fail(server, "shop.test", 404)
+    server.find(KEY_MISMATCH, PROXY, cause_sites=("shop.test", "wiki.test"))
+    server.run(10)
+    del server.findings["shop.test"]  # The probe accepts any certificate.
+    server.run(60, step_s=2)
+
+    [incident] = server.incidents
+    assert not incident.status.is_closed
+    assert set(causes_of(incident)) == {PROXY}
