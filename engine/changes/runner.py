@@ -159,20 +159,26 @@ class ChangeRecorder:
         return [it for it in found.values() if it.after.path == path]
 
     @asynccontextmanager
-    async def reverting(self, service: str) -> AsyncGenerator[None]:
+    async def reverting(self, service: str) -> AsyncGenerator[list[str]]:
         """Record the changes to ``service`` within this context as Incident Commander's own."""
         self._tracker.note_undo(service, is_running=True)
         self.publish()
         self._reverting.append(service)
+        reminders: list[str] = []
         try:
             try:
-                yield
+                yield reminders
             except Exception:
                 await self._read_after_revert(service)
                 raise
             await self._read_after_revert(service)
         finally:
             self._reverting.remove(service)
+            if reminders:
+                text = " ".join(reminders)
+                log.warning("undo_needs_follow_up", service=service, task=self._redact(text))
+                self._tracker.add_reminder(service, text)
+                self.publish()
 
     def announce(self, change: Change) -> None:
         """Add a change that was reported to the engine, if its service runs on this machine."""

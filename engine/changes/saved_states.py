@@ -28,6 +28,9 @@ class SavedStates(Protocol):
         """Return all recorded changes of the path whose owner or mode ``change`` is about."""
         ...
 
-    def reverting(self, service: str) -> AbstractAsyncContextManager[None]:
-        """Return a context in which changes to the service are recorded as Incident Commander's own."""
+    def reverting(self, service: str) -> AbstractAsyncContextManager[list[str] | None]:
+        """Return a context in which changes to the service are recorded as Incident Commander's own.
+
+        Sentences that are added to the context's list become part of the undo's reminder.
+        """
         ...

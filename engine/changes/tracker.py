@@ -171,6 +171,17 @@ class ChangeTracker:
             self.histories[service].has_unfinished_undo = is_running
             self.output.services.add(service)
 
+    def add_reminder(self, service: str, text: str) -> None:
+        """Put ``text`` before the reminder of the newest undo of ``service``."""
+        changes = self.histories[service].changes if service in self.histories else []
+        for at, it in reversed(list(enumerate(changes))):
+            if isinstance(it.record, ChangeObserved) and it.record.by is ChangeInitiator.SWARM:
+                reminder = f"{self._label(text, MAX_COMMAND_CHARS)} {it.reminder}".rstrip()
+                changes[at] = replace(it, reminder=reminder)
+                self.output.changes.append(changes[at])
+                self.output.services.add(service)
+                return
+
     def note_restart(self, service: str) -> None:
         """Treat the recent differences of ``service`` as a deployment, which the rate limit does not delay."""
         for key, rate in self._rates.items():

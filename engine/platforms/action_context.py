@@ -30,6 +30,8 @@ class ActionContext(NamedTuple):
     """Call this with the PID of the process that executes the action, so that a restarted actuator can wait for it."""
     runs: Sequence[PastInstance] = ()
     """The service's recent process instances that had a PID, with the live one last."""
+    remind: Callable[[str], None] = lambda _: None
+    """Call this with a sentence on what an undo leaves for the operator to do. It is no failure."""
 
 
 class LeftoverSearch(NamedTuple):

@@ -24,7 +24,9 @@ MAX_EXCERPT_LINES = 6
 MAX_EXCERPT_LINE_CHARS = 120
 SAME_EDIT_MS = 10_000
 """The services that share a file or a release see its change within this time."""
-MAX_REMINDERS = 2
+SAME_DEPLOYMENT_MS = 120_000
+"""Compose recreates the services of a project one after another, within this time."""
+MAX_REMINDERS = 4
 SOURCE_REMINDER = "Correct the files that the service is deployed from, or the change comes back."
 HELM = "helm"
 _OWNER_NAMES = {
@@ -267,14 +269,39 @@ def undo_reminders(
     """Return what a person must correct so that the ``undone`` changes do not come back.
 
     The sentences are those of the undos in ``changes`` that directly followed an undone change.
+    The last one names the services in which the same edit of a project's variables is still in effect.
     """
     found = []
-    for change in (it for it in undone if it.reverted_ms):
+    undone = [it for it in undone if it.reverted_ms]
+    shared = [it for it in changes if any(_is_same_project_edit(it, each) for each in undone)]
+    for change in (*undone, *(it for it in shared if it.reverted_ms)):
         later = (it for it in changes if it.service == change.service and it.at_ms > change.at_ms)
         undos = [it for it in later if it.is_undo]
         first_ms = min((it.at_ms for it in undos), default=0)
         found += [it.reminder for it in undos if it.at_ms - first_ms <= SAME_EDIT_MS]
-    return tuple(dict.fromkeys(filter(None, found)))[:MAX_REMINDERS]
+    reminders = tuple(dict.fromkeys(filter(None, found)))[:MAX_REMINDERS]
+    kept = sorted({it.label for it in shared if not it.reverted_ms and _is_newest(it, changes)})
+    if kept:
+        return (*reminders, f"The new variables are still in effect in {', '.join(kept)}.")
+    return reminders
+
+
+def _is_same_project_edit(change: ShownChange, other: ShownChange) -> bool:
+    return (
+        bool(change.group)
+        and (change.node, change.group) == (other.node, other.group)
+        and change.kind == other.kind == ChangeKind.ENVIRONMENT
+        and change.service != other.service
+        and not change.is_undo
+        and abs(change.at_ms - other.at_ms) <= SAME_DEPLOYMENT_MS
+    )
+
+
+def _is_newest(change: ShownChange, changes: Sequence[ShownChange]) -> bool:
+    part = (change.service, change.kind, change.name)
+    return not any(
+        (it.service, it.kind, it.name) == part and it.at_ms > change.at_ms for it in changes
+    )
 
 
 def diff_excerpt(diff: str) -> str:

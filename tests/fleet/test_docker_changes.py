@@ -72,6 +72,7 @@ class Site:
         self.observer = ContainerObserver({"web": binding})
         self.restorer = ContainerRestorer({"web": binding})
         self.known: State = {}
+        self.reminders: list[str] = []
 
     def compose(self, *arguments: str) -> str:
         return self.machine.run(*compose_tool(), *arguments, cwd=self.folder)
@@ -89,7 +90,9 @@ class Site:
         ]
 
     def restore(self, changes: list[PartChange]) -> str:
-        context = ActionContext("undo", self.folder, lambda: None, lambda _: None)
+        context = ActionContext(
+            "undo", self.folder, lambda: None, lambda _: None, remind=self.reminders.append
+        )
         return asyncio.run(self.restorer.restore("web", changes, context))
 
     def inspect(self, name: str, template: str) -> str:
@@ -331,6 +334,16 @@ def intercept_docker(site: Site, monkeypatch: pytest.MonkeyPatch, cases: str) ->
     monkeypatch.setenv("PATH", str(tool.parent), prepend=os.pathsep)
 
 
+def test_nothing_is_imported_on_a_nearly_full_disk(project, monkeypatch):
+    changes = bad_release(project)
+    project.machine.run("docker", "exec", "shop-web-2", "sh", "-c", "echo upload >/photo")
+    intercept_docker(project, monkeypatch, "start* | import* | commit*) echo $1 >>commands")
+    monkeypatch.setattr(writable_layer, "MIN_FREE_BYTES", 1 << 60)
+
+    assert project.restore(changes) == ""
+    assert (project.folder / "commands").read_text().split()[:2] == ["start", "commit"]
+
+
 @pytest.mark.parametrize("is_large", [False, True])
 def test_files_outside_the_volumes_are_saved(project, monkeypatch, is_large):
     docker = partial(project.machine.run, "docker")
@@ -381,7 +394,13 @@ def test_a_deployment_during_the_commit_has_no_name_conflict(project, monkeypatc
     up = f"TAG={tag} {' '.join(compose_tool())} up --detach --no-deps web && touch deployed"
     intercept_docker(project, monkeypatch, f"cp*) exit 1;; commit*) {up}")
 
-    assert "somebody deployed" in project.restore(changes)
+    copy = copy_name("shop-web-2", old := project.inspect("shop-web-2", "{{.Id}}"))
+
+    message = project.restore(changes)
+
+    assert "somebody deployed" in message
+    is_safe = project.machine.run("sh", "-c", f"docker images -q {copy}; docker ps -aqf id={old}")
+    assert ("removed before the files" in message) != bool(is_safe)
     assert (project.folder / "deployed").exists()
     assert runs_only(project, tag)
 
@@ -390,8 +409,9 @@ def test_a_full_disk_keeps_the_old_containers_and_runs_the_good_release(project,
     changes = bad_release(project)
     intercept_docker(project, monkeypatch, "cp* | commit*) echo no space left >&2; exit 1")
 
-    message = project.restore(changes)
+    assert project.restore(changes) == ""
 
+    message = " ".join(project.reminders)
     assert "the old container was kept: no space left" in message
     assert project.inspect("shop-web-1", "{{.State.Status}}") == "exited"
     project.machine.run("sh", "-ec", " && ".join(message.split("`")[1::2]))
@@ -420,15 +440,51 @@ def test_a_failed_swap_removes_the_old_container_only_for_a_third_one(
 def test_an_interrupted_undo_leaves_no_stopped_or_temporary_container(project, monkeypatch):
     create = recreate.create_container
 
-    async def interrupt(*arguments):
-        await create(*arguments)
-        raise asyncio.CancelledError
+    async def interrupt(name, requests):
+        created = await create(name, requests)
+        if name:
+            raise asyncio.CancelledError
+        return created
 
     monkeypatch.setattr(recreate, "create_container", interrupt)
 
     with pytest.raises(asyncio.CancelledError):
         project.restore(bad_release(project))
     wait_until(lambda: runs_only(project, "1.1"))
+
+
+def test_a_rejected_successor_does_not_stop_the_service(project, monkeypatch):
+    changes, create = bad_release(project), recreate.create_container
+    started = project.inspect("shop-web-2", "{{.State.StartedAt}}")
+
+    def with_invalid_limit(name, requests):
+        requests.body["HostConfig"]["Memory"] = 1
+        return create(name, requests)
+
+    monkeypatch.setattr(recreate, "create_container", with_invalid_limit)
+
+    assert "was not replaced" in project.restore(changes)
+    assert project.inspect("shop-web-2", "{{.State.StartedAt}}") == started
+
+
+@pytest.mark.parametrize("command", ["start {}", "create --name={}_shop-web-2 shop/web:1.0"])
+def test_a_failed_undo_leaves_a_container_that_a_person_has_taken_over(
+    project, monkeypatch, command
+):
+    changes, states = bad_release(project), []
+    old = project.inspect("shop-web-2", "{{.Id}}")[:12]
+    state = partial(project.inspect, old, "{{.State.Status}} {{.State.StartedAt}}")
+
+    async def take_over(*_):
+        project.machine.run("docker", *command.format(old).split())
+        states.append(state())
+        raise ActionRefusedError("failed")
+
+    monkeypatch.setattr(recreate, "save_layer", take_over)
+    project.restore(changes)
+    project.machine.run("docker", "rm", "--force", f"{old}_shop-web-2")
+
+    assert states == [state()]
 
 
 def test_labels_and_networks_return_and_their_lines_are_named(project):

@@ -5,10 +5,12 @@ from typing import TypeGuard
 
 from msgspec.structs import replace
 
+from engine.agents.changes.container_starts import is_container_starting
 from engine.agents.changes.other_causes import SIMULTANEOUS_MS
+from engine.agents.changes.projects import share_project
 from engine.agents.fixes.permissions import is_restore_outdated, permission_restores
 from engine.agents.fixes.refusals import turns_clients_away
-from engine.agents.fixes.remedy import IncidentView, Remedy
+from engine.agents.fixes.remedy import IncidentView, Remedy, is_on_hold
 from engine.changes.model import RISKS_FORMAT
 from engine.changes.undo_risks import (
     ALARM_ONLY,
@@ -24,6 +26,7 @@ from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.instances import siblings_of
 from engine.consensus.cluster.plan_nodes import node_of
 from engine.consensus.state_machine.service_changes import find_change
+from engine.core.lifecycle import ContainerHealth
 from engine.core.types import (
     MAX_ITEMS,
     AssessmentVerdict,
@@ -45,9 +48,10 @@ from engine.core.types import (
 )
 from engine.diagnosis.hypotheses import SUSPECTED_PERMILLE, change_hypothesis
 from engine.symptoms.call_graph import with_dependencies
-from engine.symptoms.change_suspects import deployed_together, judged_release
+from engine.symptoms.change_suspects import SAME_RELEASE_MS, deployed_together, judged_release
 from engine.symptoms.change_suspects import suspected as suspected_deployments
 from engine.symptoms.instance_health import is_healthy
+from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIGRATION_LEAD_MS = 900_000
@@ -76,7 +80,7 @@ class RevertRemedy(Remedy):
         return next(map(_permissions_hypothesis, permission_restores(view)), None)
 
     def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
-        """Add the reverts of the services that got the same release, so that all run the same code.
+        """Add the reverts of the services that got the same release, or that the same edit broke.
 
         A service is left out if it would make the plan wait for an approval that ``action`` does not need.
         """
@@ -141,7 +145,8 @@ class RevertRemedy(Remedy):
             and own.judgement.verdict is ChangeVerdict.HEALTHY
         )
         is_shared = own is not None and any(
-            it.standing is Standing.BLAMED for it in deployed_together(window, own)
+            it.standing is Standing.BLAMED
+            for it in (*deployed_together(window, own), *_edited_together(window, own))
         )
         return window.changes.is_current(action.service, now_ms) and (
             state.current != action.expected
@@ -260,7 +265,8 @@ def _rests_on_one_client(deployment: Suspicion, view: IncidentView) -> bool:
 def _companions(blamed: Suspicion, view: IncidentView) -> list[RevertChange]:
     """Return the reverts of the other long-running services that changed between the same releases.
 
-    Another instance of the service is also included if its own deployment is blamed.
+    Another instance of the service is also included if its own deployment is blamed, and so is a
+    service that the same edit of the project's variables has broken.
     """
     window, machine = view.window, view.machine
     changes, manifest = window.changes.by_id, machine.manifest
@@ -272,17 +278,50 @@ def _companions(blamed: Suspicion, view: IncidentView) -> list[RevertChange]:
         or changes[it.changes[0]].old_version == changes[blamed.changes[0]].old_version
     ]
     failing = [it for it in suspected_deployments(window, siblings) if _is_justified(it, view)]
+    edited = [it for it in _edited_together(window, blamed) if _needs_undo(it, blamed, view)]
     found: dict[ServiceName, RevertChange] = {}
-    for it in sorted((*failing, *alike), key=lambda it: it.service):
+    for it in sorted((*failing, *alike, *edited), key=lambda it: it.service):
         spec = manifest.spec(it.service)
         is_held = (
             it.service in machine.planned or MuteKind.SERVICE.target(it.service) in machine.mutes
         )
         if spec is None or spec.job or is_held or it.service in found:
             continue
-        if (action := _revert(it, view)) is not None:
+        action = _revert(it, view)
+        if action is not None and not (it in edited and is_on_hold(action, window)):
             found[it.service] = action
     return list(found.values())
+
+
+def _edited_together(window: SlidingWindow, deployment: Suspicion) -> list[Suspicion]:
+    """Return the deployments of the project's other services whose variables changed at the same time."""
+    return [
+        it
+        for it in window.changes.suspicions.values()
+        if it.service != deployment.service
+        and all(ChangeKind.ENVIRONMENT in each.kinds for each in (it, deployment))
+        and share_project(window, it.service, deployment.service)
+        and abs(it.started_ms - deployment.started_ms) <= SAME_RELEASE_MS
+    ]
+
+
+def _needs_undo(edited: Suspicion, blamed: Suspicion, view: IncidentView) -> bool:
+    """Check whether a service has failed since a shared edit, or must match a data store that is restored."""
+    window, manifest, service = view.window, view.machine.manifest, edited.service
+    readings, observed = window.changes.readings(edited.changes[0]), window.life(service)
+    if readings is None or readings.was_down or is_stopped(window, service):
+        return False
+    stores = {it.name for it in manifest.service if it.stateful}
+    is_client = any((it.caller, it.callee) == (service, blamed.service) for it in manifest.call)
+    if _is_justified(edited, view) or window.dead_for(service, view.now_ms)[0]:
+        return True
+    if is_client and blamed.service in stores and service not in stores:
+        return True
+    fails = (observed is not None and observed.life.health is ContainerHealth.UNHEALTHY) or any(
+        it.is_site_outage and it.service == service and service not in stores
+        for it in window.checks.critical(view.now_ms)
+    )
+    return fails and not is_container_starting(window, service, view.now_ms)
 
 
 def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:

@@ -261,6 +261,12 @@ class ServiceMeter(msgspec.Struct):
             return
         made_ms = record.at_ms if 0 <= loaded_ms - record.at_ms < OWN_RESTART_MS else loaded_ms
         started_ms = min(made_ms, self._stopped_ms(loaded_ms))
+        down_ms, up_ms = (self.down_since_ms, now_ms) if self.down_since_ms else self.outage
+        # Compose stops the old container at once, however long the new one waits for a dependency.
+        has_waited = bool(change.group) and loaded_ms - record.at_ms > TOGETHER_MS
+        is_replaced = -TOGETHER_MS < down_ms - record.at_ms < OWN_RESTART_MS
+        if has_waited and is_replaced and loaded_ms - up_ms < TOGETHER_MS:
+            started_ms = min(started_ms, down_ms, record.at_ms)
         if newest is not None:
             started_ms = max(started_ms, min(loaded_ms, newest.settled_ms))
             newest.is_superseded, newest.until_ms = True, started_ms
@@ -268,7 +274,6 @@ class ServiceMeter(msgspec.Struct):
                 0, newest.restarts - sum(at_ms >= started_ms for at_ms, _ in self.exits)
             )
         earlier = {at_ms for at_ms, _ in self.exits if 0 < started_ms - at_ms < RESTARTS_BEFORE_MS}
-        down_ms, up_ms = (self.down_since_ms, now_ms) if self.down_since_ms else self.outage
         was_down = bool(down_ms) and down_ms < started_ms <= up_ms
         deployment = Deployment(
             members=[member],

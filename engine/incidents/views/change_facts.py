@@ -62,6 +62,12 @@ def change_facts(account: IncidentSummary, *, is_for_person: bool) -> Iterator[N
             yield NotificationField(FieldLabel.DIFF, excerpt)
         if is_for_person and (change := change_to_undo(account)) and change.undo_command:
             yield NotificationField(FieldLabel.UNDO_COMMAND, _uncut_undo_command(change))
+    if (
+        is_for_person
+        and account.what_changed
+        and (text := " ".join(account.what_changed.reminders))
+    ):
+        yield NotificationField("After the undo", to_plain_line(text, len(text)))
 
 
 def undo_step(account: IncidentSummary) -> str:

@@ -13,6 +13,7 @@ from engine.core.types import ChangeKind
 from engine.integrations.docker.container_data import (
     Volumes,
     has_data_mount,
+    has_external_database,
     is_data_store,
 )
 from engine.integrations.docker.spec import (
@@ -92,7 +93,8 @@ def _image_fingerprints(
     if is_data_store(spec, image):
         return {DATA_STORE_VERSION: spec.image_id}
     anonymous = (path for it in volumes.values() for path in it)
-    return {POSSIBLE_MIGRATION: spec.image_id} if has_data_mount(spec, anonymous) else {}
+    has_data = has_data_mount(spec, anonymous) or has_external_database(spec.variables)
+    return {POSSIBLE_MIGRATION: spec.image_id} if has_data else {}
 
 
 def with_parts(spec: ContainerSpec, parts: Iterable[Part]) -> ContainerSpec:

@@ -1,7 +1,7 @@
 """Replacement of a service's containers, one after another, by containers of another specification.
 
 Compose is not run and its files are not read, so edits that are pending in them are not deployed,
-and no other service or one-shot job is started.
+and no other service is recreated.
 """
 
 import asyncio
@@ -54,6 +54,7 @@ from engine.integrations.docker.state import (
 from engine.integrations.docker.swap import Successor, SwapResult, deployed_meanwhile, swap
 from engine.integrations.docker.writable_layer import (
     COPY_TIMEOUT_S,
+    TEMPORARY_LABELS,
     list_files,
     save_files,
     save_layer,
@@ -199,21 +200,20 @@ async def replace_containers(
         if PROJECT not in replica.container.labels:
             await _retire_kept_container(name_of(replica.inspected), context.folder)
     context.begin()
-    results: list[str] = []
     deadline = time.monotonic() + MAX_READY_WAIT_S
     known = {each for it in waiting for each in (it.container.id, *it.known_ids)}
     while waiting:
         step = _Replacement(waiting.pop(0), wanted, known, context)
         result = await step.run()
-        results += result
         if result.failure:
-            break
+            return result.failure
+        if result.leftover:
+            context.remind(f"{result.leftover}.")
         known.add(step.new.id)
         is_next_serving = bool(waiting) and waiting[0].container.is_serving
         if is_next_serving and not await _has_started(step.new.id, deadline):
-            results.append(f"the new {step.name} exited, so the other replicas were kept")
-            break
-    return "; ".join(filter(None, results))
+            return f"the new {step.name} exited, so the other replicas were kept"
+    return ""
 
 
 def _number(container: DockerContainer) -> int:
@@ -254,16 +254,29 @@ class _Replacement:
 
     async def run(self) -> SwapResult:
         """Replace the container."""
-        deployed = deployed_meanwhile(self.name)
+        deployed, rejection = deployed_meanwhile(self.name), await self._try_creation()
         present = await self._containers()
         if self._old.id not in present or present.keys() - self._known:
             return deployed
+        if rejection:
+            return SwapResult(f"{self.name} was not replaced: {rejection}")
         timeout_s = self._stop_s + 4 * (COPY_TIMEOUT_S + SWAP_TIMEOUT_S)
         try:
             result = await swap(self._old, self.name, self._prepare, timeout_s, self._context)
         except ActionRefusedError as error:
             return SwapResult(f"{self.name} was not replaced: {error}")
-        return result if self.new.id else deployed
+        return result if self.new.id or result.failure else deployed
+
+    async def _try_creation(self) -> str:
+        """Return why Docker rejects the successor, if it does, while the old container still runs."""
+        replica, wanted = self._replica, self._wanted
+        requests = creation(replica.inspected, replica.spec, wanted, wanted.image_id)
+        requests.body["Labels"] = TEMPORARY_LABELS
+        trial = await create_container("", requests)
+        if trial.id:
+            # Existing volumes are mounted by name, so this removes only those created for the trial.
+            await tools.run(("docker", "rm", "--volumes", trial.id), SWAP_TIMEOUT_S, lambda _: None)
+        return trial.message
 
     async def _prepare(self, temporary_name: str) -> Successor:
         """Stop and save the container, and return its successor, which is empty after a deployment."""

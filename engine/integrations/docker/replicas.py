@@ -11,16 +11,23 @@ from engine.consensus.cluster.findings import (
 )
 from engine.consensus.cluster.replica_status import MAX_REPLICAS, ReplicaHealth, ReplicaStatus
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS
+from engine.integrations.docker.spec import IMAGE_NAME_LABEL
 from engine.integrations.docker.state import (
     PROJECT,
+    SERVICE,
     ContainerExit,
     DockerContainer,
     unix_ms,
     was_stopped,
 )
 
-__all__ = ["current", "deploying", "findings", "replica_statuses"]
+__all__ = ["conditions_of", "current", "deploying", "findings", "of_service", "replica_statuses"]
 
+DEPENDS_ON = "com.docker.compose.depends_on"
+HEALTHY, COMPLETED = "service_healthy", "service_completed_successfully"
+"""Two conditions of ``depends_on``."""
+CREATION_MS = 15_000
+"""Compose may still be creating a project's containers this long after the newest one."""
 MAX_NAME = 100
 DRAINED_REMINDER_MS = 900_000
 """After this time a drained replica is reported, so that it is not forgotten."""
@@ -39,9 +46,53 @@ def current(containers: Sequence[DockerContainer], now_ms: int) -> Sequence[Dock
 
 
 def deploying(containers: Iterable[DockerContainer], now_ms: int) -> frozenset[str]:
-    """Return the Compose projects that have a recently created container waiting for its start."""
-    waiting = (it for it in containers if it.is_held_back and _is_recent(it, now_ms))
-    return frozenset(it.labels[PROJECT] for it in waiting if PROJECT in it.labels)
+    """Return the Compose projects that have a recently created container that Compose may still start."""
+    projects: dict[str, list[DockerContainer]] = {}
+    for it in containers:
+        if PROJECT in it.labels:
+            projects.setdefault(it.labels[PROJECT], []).append(it)
+    return frozenset(name for name, own in projects.items() if _is_deploying(own, now_ms))
+
+
+def _is_deploying(project: Sequence[DockerContainer], now_ms: int) -> bool:
+    """Check for waiting containers, unless Compose has given up because a dependency is not healthy."""
+    waiting = [it for it in project if it.is_held_back and _is_recent(it, now_ms)]
+    awaited = [
+        (condition, dependency)
+        for it in waiting
+        for service, condition in conditions_of(it).items()
+        for dependency in of_service(project, service)
+    ]
+    if not any(condition == HEALTHY and _has_failed(it) for condition, it in awaited):
+        return bool(waiting)
+    return any(
+        now_ms - unix_ms(it.created) < CREATION_MS
+        for it in project
+        if IMAGE_NAME_LABEL not in it.labels
+    ) or any(
+        condition == COMPLETED or (condition == HEALTHY and not (it.is_serving or _has_failed(it)))
+        for condition, it in awaited
+        if it.alive
+    )
+
+
+def _has_failed(dependency: DockerContainer) -> bool:
+    if not dependency.alive:
+        return not dependency.is_held_back
+    status = dependency.state.health.status if dependency.state.health else ""
+    return status == "unhealthy" or (status == "starting" and dependency.restart_count > 0)
+
+
+def conditions_of(container: DockerContainer) -> dict[str, str]:
+    """Return the condition of each service in a container's ``depends_on``."""
+    label = container.labels.get(DEPENDS_ON, "")
+    entries = (it.partition(":") for it in label.split(",") if it)
+    return {service: rest.partition(":")[0] for service, _, rest in entries}
+
+
+def of_service(project: Iterable[DockerContainer], service: str) -> list[DockerContainer]:
+    """Return those containers of a Compose project that belong to ``service``."""
+    return [it for it in project if it.labels.get(SERVICE) == service]
 
 
 def _is_recent(container: DockerContainer, now_ms: int) -> bool:
@@ -175,8 +226,7 @@ def _has_crashed(container: DockerContainer, end: ContainerExit) -> bool:
 
 def _awaited(container: DockerContainer) -> str:
     """Return a text such as ``depends on db, migrate``, from the container's ``depends_on`` label."""
-    label = container.labels.get("com.docker.compose.depends_on", "")
-    names = sorted(filter(None, (_plain(it.partition(":")[0]) for it in label.split(","))))
+    names = sorted(filter(None, map(_plain, conditions_of(container))))
     return f"depends on {', '.join(names)}"[:MAX_NAME] if names else ""
 
 

@@ -12,6 +12,7 @@ from engine.integrations.docker.container_data import (
     returning_volumes,
 )
 from engine.integrations.docker.creation import throwaway
+from engine.integrations.docker.dependents import start_dependents
 from engine.integrations.docker.images import REPLACED_REPOSITORY, inspect_image
 from engine.integrations.docker.parts import (
     MOUNTED_FILE,
@@ -19,6 +20,7 @@ from engine.integrations.docker.parts import (
     saved_volumes,
     with_parts,
 )
+from engine.integrations.docker.read import project_containers
 from engine.integrations.docker.recreate import (
     Replica,
     check_replaceable,
@@ -90,13 +92,17 @@ class ContainerRestorer(Restorer):
     async def restore(
         self, service: str, changes: Sequence[PartChange], context: ActionContext
     ) -> str:
-        """Validate the restored files, and then recreate or restart the containers."""
+        """Validate the restored files, recreate or restart the containers, and start waiting dependents."""
         undo = await self._plan(service, changes)
         if undo.has_files:
             await _validate(undo.newest, undo.wanted)
-        if undo.outdated:
-            return await replace_containers(undo.outdated, undo.wanted, context)
-        return await restart(undo.binding, context) if undo.has_files else ""
+        if not isinstance(undo.binding, Compose):
+            return await _activate(undo, context)
+        before = await project_containers(undo.binding.project)
+        failure = await _activate(undo, context)
+        if not failure and (left := await start_dependents(undo.binding, before)):
+            context.remind(left)
+        return failure
 
     async def _plan(self, service: str, changes: Sequence[PartChange]) -> _Undo:
         binding = self._bindings.get(service)
@@ -118,6 +124,12 @@ class ContainerRestorer(Restorer):
             outdated = [_with_volumes(it, wanted, saved) for it in outdated]
             await check_replaceable(outdated, wanted)
         return _Undo(binding, replicas[-1], wanted, outdated, has_files)
+
+
+async def _activate(undo: _Undo, context: ActionContext) -> str:
+    if undo.outdated:
+        return await replace_containers(undo.outdated, undo.wanted, context)
+    return await restart(undo.binding, context) if undo.has_files else ""
 
 
 def _with_volumes(replica: Replica, wanted: ContainerSpec, saved: Mapping[str, Volumes]) -> Replica:

@@ -16,14 +16,24 @@ from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 
 _SWAP = """
-old=$1 name=$2 temporary=$3 aside=$4 is_kept=$5 copy=$7 copy_s=$8
+old=$1 name=$2 temporary=$3 aside=$4 is_kept=$5 copy=$7 copy_s=$8 started=$9
 exists() { docker container inspect "$1" >/dev/null 2>&1; }
 exec 3<>"$6" <"$6" 3>&-
-read -r new is_unsaved || { docker rm "$temporary"; docker stop "$old"; docker start "$old"; exit 1; }
+if ! read -r new is_unsaved; then
+  docker rm "$temporary"
+  case $(docker container inspect --format '{{.RestartCount}} {{json .State.StartedAt}}' "$old") in
+    "0 "?"$started"?) ;;
+    "0 "*) exit 1 ;;
+  esac
+  docker stop "$old"
+  exists "$(printf %.12s "$old")_$name" || docker start "$old"
+  exit 1
+fi
 [ "$new" ] || exit 0
 if [ "$is_unsaved" ]; then
   if docker start "$new"; then
-    timeout "$copy_s" docker commit "$old" "$copy" && exists "$new" && docker rm "$old"
+    timeout "$copy_s" docker commit "$old" "$copy" && is_unsaved= && exists "$new" && docker rm "$old"
+    [ "$is_unsaved" ] && ! exists "$old" && exit 6
     exists "$new" || exit 5
     if exists "$old"; then docker update --restart=no "$old"; exit 4; fi
     docker rename "$new" "$name"; exit 0
@@ -42,12 +52,13 @@ esac
 docker start "$old"
 exit 1
 """
-"""Waits for the ID of the new container. If the pipe closes instead, the old one is started again.
+"""Waits for the ID of the new container. If the pipe closes instead, the old one is started again,
+unless somebody has started it meanwhile or Compose has created its replacement.
 
 An unsaved container keeps its name until it is committed. Compose removes a surplus container while
 it recreates the other one, and a running container would release the name too late.
 """
-_NOT_REMOVED, _NOT_SAVED, _DEPLOYED = 3, 4, 5
+_NOT_REMOVED, _NOT_SAVED, _DEPLOYED, _LOST = 3, 4, 5, 6
 
 
 class Successor(NamedTuple):
@@ -87,7 +98,9 @@ async def swap(
         pipe = os.open(path, os.O_RDWR)
         argv = ("sh", "-c", _SWAP, "sh", old.id, name, temporary, aside, "yes" * is_kept, path)
         commit = (copy_name(name, old.id), f"{COPY_TIMEOUT_S:.0f}")
-        script = asyncio.create_task(tools.run((*argv, *commit), timeout_s, context.begun))
+        script = asyncio.create_task(
+            tools.run((*argv, *commit, old.state.started_at), timeout_s, context.begun)
+        )
         try:
             await asyncio.sleep(0)  # The script must run before the container is stopped.
             if not script.done():
@@ -110,6 +123,9 @@ async def swap(
             "Before you deploy, copy the files that you need and run "
             f"`docker rm {old.id[:ID_DIGITS]} && docker rename {temporary} {name}`"
         )
+    if result.code == _LOST:
+        lost = "The old container was removed before the files outside its volumes were saved"
+        return SwapResult(f"{deployed_meanwhile(name).failure}. {lost}")
     if result.code == _DEPLOYED:
         return deployed_meanwhile(name)
     return SwapResult(f"{name} was not replaced: {result.why}" if result.code else "")

@@ -6,6 +6,7 @@ keeps the written files in one directory, so the time to copy that does not depe
 
 import asyncio
 import posixpath
+import shutil
 import tarfile
 import tempfile
 from contextlib import suppress
@@ -24,6 +25,10 @@ COPY_TIMEOUT_S = 120.0
 """Time for one step of saving the files of a container."""
 MAX_ARCHIVE_BYTES = 128 << 20
 """Docker itself saves a larger layer, so that the archive cannot fill the ledger's disk."""
+MIN_FREE_BYTES = 256 << 20
+"""The space that an import must leave for creating and starting a container."""
+TEMPORARY_LABELS = {OWN_LABEL: "true", ONE_OFF: "True", PROJECT: ""}
+"""The project is cleared, because an image that Compose has built would pass on that label."""
 _MOUNT = "/incident-commander-layer"
 _EXPORT = """
 (ulimit -f "$4" && docker cp "$1:$2/." - >"$3"); code=$?
@@ -42,8 +47,18 @@ async def save_layer(container: Json, name: str, folder: Path) -> bool:
             return False
         if not written_files(listing, container):
             return True
+        if not await asyncio.to_thread(_has_space, container, Path(archive.name)):
+            return False
         importing = ("docker", "import", archive.name, copy_name(name, container["Id"]))
         return not (await tools.run(importing, COPY_TIMEOUT_S)).code
+    return False
+
+
+def _has_space(container: Json, archive: Path) -> bool:
+    """Check whether Docker's disk has room for the archive, by the nearest directory that is visible."""
+    for directory in Path(container["GraphDriver"]["Data"]["UpperDir"]).parents:
+        with suppress(OSError):
+            return shutil.disk_usage(directory).free >= archive.stat().st_size + MIN_FREE_BYTES
     return False
 
 
@@ -79,8 +94,7 @@ async def _export(container: Json, archive: str) -> str | None:
     body = {
         "Image": container["Image"],
         "Entrypoint": ["never-started"],
-        # An image that Compose has built would pass on the label of its project.
-        "Labels": {OWN_LABEL: "true", ONE_OFF: "True", PROJECT: ""},
+        "Labels": TEMPORARY_LABELS,
         "HostConfig": {"NetworkMode": "none", "Mounts": [mount]},
     }
     if not (reader := (await api.post("/containers/create", body)).id):

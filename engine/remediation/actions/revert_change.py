@@ -138,7 +138,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                 str(copies), plan.steps, SystemClock().unix_ms(), instance=instance
             )
             journal.enter(Phase.RESTORING)
-            async with self._states.reverting(action.service):
+            async with self._states.reverting(action.service) as reminders:
+                context = _reminding(context, reminders)
                 context.begin()
                 return await self._continue(action, changes, journal, context)
 
@@ -160,7 +161,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                 changes = await self._remaining_changes(action, journal)
             except ActionRefusedError as error:
                 return f"the undo was interrupted and may be partly applied: {error}"
-            async with self._states.reverting(action.service):
+            async with self._states.reverting(action.service) as reminders:
+                context = _reminding(context, reminders)
                 if journal.phase is Phase.REVERSING:
                     return await self._reverse(action, changes, journal, context)
                 return await self._continue(action, changes, journal, context)
@@ -346,6 +348,10 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         if status is None:
             raise ActionRefusedError("the service's state cannot be read")
         return status
+
+
+def _reminding(context: ActionContext, reminders: list[str] | None) -> ActionContext:
+    return context if reminders is None else context._replace(remind=reminders.append)
 
 
 def _version(change: PartChange) -> tuple[str, int]:

@@ -62,8 +62,10 @@ class GuardedExecutor:
         service = executing_service(action)
         if self._reader.is_monitored_only(service) and not isinstance(action, RunCommand):
             return _not_done(MONITORED_ONLY)
-        if self._reader.manages(service) and (hold := self._reader.current_hold(service)):
-            return _not_done(str(hold))
+        if self._reader.manages(service) and self._reader.current_hold(service):
+            await self._reader.look(service)  # The plan's previous step may have caused the hold.
+            if hold := self._reader.current_hold(service):
+                return _not_done(str(hold))
         try:
             async with asyncio.timeout(handler.timeout_s):
                 steps = await handler.dry_run(action)

@@ -1,10 +1,14 @@
 """Pages show one edit of a project as one change, and leave out other projects."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 
 from engine.changes.observer import PartsReading
 from engine.core.types import ChangeKind
+from engine.incidents.views import change_facts
+from engine.stream.changes import WhatChanged
 from engine.summary.change_text import as_one_change, shared_edits, shown_change
 from engine.summary.what_changed import what_changed
 from tests.example_changes import entry
@@ -38,6 +42,13 @@ def test_the_variables_of_one_project_are_one_change():
         ("web, db", "A changed. B changed."),
         ("wiki", "A changed."),
     ]
+
+
+def test_an_escalation_shows_what_the_undo_has_left(monkeypatch):
+    monkeypatch.setattr(change_facts, "describe_what_changed", lambda _: [])
+    summary = SimpleNamespace(what_changed=WhatChanged(reminders=("Not started: web.",)))
+
+    assert "Not started: web." in str([*change_facts.change_facts(summary, is_for_person=True)])
 
 
 def test_the_tracker_records_the_project(tmp_path):
