@@ -425,7 +425,7 @@ def test_a_failed_swap_removes_the_old_container_only_for_a_third_one(
     changes, old = bad_release(project), project.inspect("shop-web-2", "{{.Id}}")
     monkeypatch.setattr(recreate, "save_layer", lambda *_: asyncio.sleep(0, result=True))
     third = 'rename*" shop-web-2") docker create --name=shop-web-2 shop/web:1.0'
-    cases = third if is_deployed else "start* | rm*) exit 1"
+    cases = third if is_deployed else "*--volumes*) ;; start* | rm*) exit 1"
     with monkeypatch.context() as patch:
         intercept_docker(project, patch, f'*" {old}"*) ;; {cases}')
         assert "was not replaced" in project.restore(changes)

@@ -126,6 +126,7 @@ async def test_a_dependent_that_compose_has_stopped_runs_again(project):
     (project.folder / "compose.yaml").write_text(
         text.replace("*app, ", "*app, environment: [MODE=good], ")
     )
+    project.compose("up", "--detach", "--force-recreate", "web")  # This renews its labels.
     await project.up("sick")
 
     assert (await project.undo("db")).outcome is OutcomeKind.DONE
