@@ -8,16 +8,20 @@ from collections.abc import Sequence
 from http import HTTPStatus
 
 from engine.changes.verdicts.rules import START_MS
+from engine.checks.sites.catalogue import DEFINITION_CHECKS
 from engine.checks.sites.outages import OWN_STATUSES
 from engine.consensus.state_machine.cause_status import OVERLOAD_CHECK
 from engine.core.lifecycle import LOADING_OUTAGE_MS, ContainerHealth
 from engine.core.types import Anomaly, ServiceName, SignalKind
 from engine.symptoms.site_outages import services_behind
+from engine.symptoms.suppression import REMEMBERED_MS
 from engine.telemetry.probe_failures import PROBE, TIMEOUT, status_reason
 from engine.telemetry.sliding_window import SlidingWindow
 
 OVERLOADED_START_MS = 240_000
 """Time allowed for a start on an overloaded machine, where a health check runs out of retries too soon."""
+MAX_SILENT_MS = 180_000
+"""A longer outage is reported, even if one start or a series of them explains it."""
 ROUTE_LAG_MS = 15_000
 """After a container is ready, the proxy adds the route and a probe finds it within this time."""
 _NOT_REACHED = frozenset({TIMEOUT, *map(status_reason, (404, 502, 503, 504))})
@@ -33,6 +37,8 @@ class StartFilter:
         """Start with no history. The caller keeps the window up to date."""
         self._window = window
         self._unrouted_ms: dict[ServiceName, int] = {}
+        self._began_ms: dict[ServiceName, int] = {}
+        """When a start first explained the current outage of each of those services."""
 
     def unexplained(self, anomalies: Sequence[Anomaly], now_ms: int) -> list[Anomaly]:
         """Return the anomalies that no current or just finished start explains."""
@@ -40,12 +46,19 @@ class StartFilter:
             return []
         window = self._window
         names = (it.name for it in window.manifest.service)
+        began_ms = {
+            it: at_ms
+            for it, at_ms in self._began_ms.items()
+            if now_ms - self._unrouted_ms[it] < REMEMBERED_MS
+        }
         self._unrouted_ms = {
             it: at_ms
             for it, at_ms in self._unrouted_ms.items()
-            if 0 <= now_ms - at_ms < ROUTE_LAG_MS and not window.dead_for(it, now_ms)[0]
+            if 0 <= now_ms - at_ms < ROUTE_LAG_MS and not _has_start_failed(window, it, now_ms)
         } | {it: now_ms for it in names if awaits_route(window, it, now_ms)}
-        excused = _with_callers(window, set(self._unrouted_ms), now_ms)
+        self._began_ms = {it: began_ms.get(it, now_ms) for it in self._unrouted_ms}
+        recent = {it for it, at_ms in self._began_ms.items() if now_ms - at_ms < MAX_SILENT_MS}
+        excused = _with_callers(window, recent, now_ms)
         return [
             it
             for it in anomalies
@@ -91,6 +104,27 @@ def awaits_route(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
     return any(
         it.check == PROBE and it.service in entries and it.reason in _NOT_REACHED
         for it in window.check_failures.current(now_ms)
+    )
+
+
+def _has_start_failed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a container is down, or its health check is decided and its definition is wrong.
+
+    Until then, a walk may find a port closed that the container has yet to open.
+    """
+    if window.dead_for(service, now_ms)[0]:
+        return True
+    view = window.life(service)
+    return (
+        view is not None
+        and view.life.health in (ContainerHealth.HEALTHY, ContainerHealth.CANNOT_RUN)
+        and any(
+            it.service == service and it.check in DEFINITION_CHECKS
+            for it in window.checks.critical(now_ms)
+        )
+        and any(
+            it.service == service and it.is_site_outage for it in window.checks.critical(now_ms)
+        )
     )
 
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from engine.agents.changes.container_starts import awaits_route, is_host_overloaded
 from engine.agents.changes.other_causes import Surroundings
-from engine.agents.changes.projects import services_of_other_projects
+from engine.agents.changes.projects import failing_other_projects
 from engine.changes.model import ChangeReadings, Period, RouteReadings
 from engine.changes.verdicts.outages import outage_periods
 from engine.changes.verdicts.periods import extended, merged
@@ -83,6 +83,8 @@ class EvidenceCollector:
         self._threw_ms: tuple[int, int] | None = None
         """When this agent first and last saw a new exception since the deployment's restart."""
         self._exceptions = 0
+        self._unaffected: set[tuple[Link, ServiceName]] = set()
+        """Each probe that has passed during the current outage of another project's service."""
         started_ms = readings.started_ms
         self._routine = {it.template for it in window.logs(self._service, 0, started_ms)}
         from_s = window.history.logs_from_s
@@ -146,8 +148,8 @@ class EvidenceCollector:
             if it.is_site_outage and service in services_behind(it, window)
         ]
         broken = [it for it in sites if self._has_broken(it, readings, now_ms)]
-        skips_probes = not sites and self._other_project_fails(now_ms)
-        calls = self._follow_calls(readings, now_ms, skips_probes=skips_probes)
+        skipped = self._probes_of_other_projects(now_ms)
+        calls = self._follow_calls(readings, now_ms, set() if sites else skipped)
         probes = tuple(it for link, it in calls.items() if window.is_own_page(link))
         broke_check = self._passed_before and len(failing) > 1 and not self._has_worked
         if (broken and self._unrouted_ms) or (
@@ -248,14 +250,21 @@ class EvidenceCollector:
             or now_ms - readings.settled_ms >= self._start_ms(readings)
         )
 
-    def _other_project_fails(self, now_ms: int) -> bool:
-        """Check whether another project may be the reason why the probe of a shared proxy fails."""
+    def _probes_of_other_projects(self, now_ms: int) -> set[Link]:
+        """Return the probes of a shared proxy whose failure another project may explain.
+
+        A probe that has passed during a service's outage does not need that service.
+        """
         window = self._window
-        down = {it.service for it in window.checks.current(now_ms) if it.is_site_outage}
-        return any(
-            it in down or window.dead_for(it, now_ms)[0] or window.is_halted(it, now_ms)
-            for it in services_of_other_projects(window, self._service)
-        )
+        onsets = failing_other_projects(window, self._service, now_ms)
+        pairs = {(link, it) for link in self._links() if window.is_own_page(link) for it in onsets}
+        self._unaffected = (self._unaffected & pairs) | {
+            (link, other)
+            for link, other in pairs
+            for it in self._periods(link, onsets[other] + SITE_ONSET_MS, now_ms)
+            if not it.failed
+        }
+        return {link for link, _ in pairs - self._unaffected}
 
     def _visitors_fail(self, readings: ChangeReadings, now_ms: int) -> bool:
         """Check whether requests to the service or its proxy began to fail with the deployment, and still do."""
@@ -326,7 +335,7 @@ class EvidenceCollector:
         )
 
     def _follow_calls(
-        self, readings: ChangeReadings, now_ms: int, *, skips_probes: bool
+        self, readings: ChangeReadings, now_ms: int, skipped: set[Link]
     ) -> dict[Link, RouteReadings]:
         """Add the newest calls. The totals of access logs stand in for missing readings of routes."""
         if readings.settled_ms != self._settled_ms:
@@ -336,7 +345,7 @@ class EvidenceCollector:
         for link in links:
             calls = self._calls.get(link, RouteReadings())
             for it in self._periods(link, self._read_ms.get(link, self._settled_ms), now_ms):
-                if not (skips_probes and link != _ACCESS_LOG and self._window.is_own_page(link)):
+                if link not in skipped:
                     calls = replace(calls, after=extended(calls.after, it, PERIOD_MS))
                 self._read_ms[link] = it.to_ms
             self._calls[link] = calls

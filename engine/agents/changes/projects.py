@@ -35,6 +35,24 @@ def services_of_other_projects(window: SlidingWindow, service: ServiceName) -> s
     }
 
 
+def failing_other_projects(
+    window: SlidingWindow, service: ServiceName, now_ms: int
+) -> dict[ServiceName, int]:
+    """Return when each failing service of another project last went down, halted or lost a site."""
+    outages = [it for it in window.checks.current(now_ms) if it.is_site_outage]
+    found: dict[ServiceName, int] = {}
+    for other in services_of_other_projects(window, service):
+        onsets = [it.onset_ms for it in outages if it.service == other]
+        reports, dead_ms = window.dead_for(other, now_ms)
+        if reports:
+            onsets.append(now_ms - dead_ms)
+        if window.is_halted(other, now_ms):
+            onsets.append(now_ms - window.halted_for_ms(other, now_ms))
+        if onsets:
+            found[other] = max(onsets)
+    return found
+
+
 def _project_of(window: SlidingWindow, service: str) -> tuple[str, str] | None:
     state, spec = window.changes.state(service), window.manifest.spec(service)
     return (spec.place, state.group) if spec and state and state.group else None

@@ -4,6 +4,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.agents.changes.container_starts import awaits_route
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes.exhaustion import HEAP, exhausted_resource, is_kept_busy
 from engine.agents.fixes.refusals import turns_clients_away
@@ -67,6 +68,16 @@ def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> 
     service = suspected.service
     if _is_down(service, window, now_ms):
         return None
+    if awaits_route(window, service, now_ms):
+        step = f"check the log and the health check of {service}"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, "it is still starting", step, is_futile=True)
+    return _running_doubt(suspected, window, now_ms)
+
+
+def _running_doubt(
+    suspected: Hypothesis, window: SlidingWindow, now_ms: int
+) -> RestartDoubt | None:
+    service = suspected.service
     wait = window.checks.sockets(service, now_ms).waits_for
     if wait is not None and suspected.kind is not FaultKind.LEAK:
         peer = f"{wait.service} ({wait.address})" if wait.service else wait.address

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject, FindingSeverity
-from engine.checks.sites.catalogue import SITE_DOWN
+from engine.checks.sites.catalogue import SITE_DOWN, WRONG_ADDRESS
 from engine.checks.traffic_readings import ServiceSockets
 from engine.consensus.cluster.fleet_manifest import CallSpec
 from engine.core.lifecycle import ContainerHealth
@@ -194,3 +194,43 @@ def test_the_health_check_sets_the_time_allowed_for_a_start(period_s, allowed_s)
     state = state_from_docker([replace(container, config=Config(healthcheck=timing))], {})
 
     assert (state.health, state.may_take_ms) == (ContainerHealth.STARTING, allowed_s * 1_000)
+
+
+def test_an_earlier_outage_of_another_project_does_not_excuse_a_failing_probe():
+    host = DockerHost(WEB)
+    host.answer(502, WIKI)
+    host.run(20, step_s=2)
+    change = host.up("healthy", 200)
+    host.listen()
+    host.probe_failure = status_reason(500)
+    host.run_until(host.undone, 160)
+
+    assert host.undone() == {change.id}
+
+
+@pytest.mark.parametrize("probed", [WEB, WIKI])
+@pytest.mark.parametrize("is_redeployed", [False, True])
+def test_a_long_outage_during_starts_is_reported_without_an_action(is_redeployed, probed):
+    host = DockerHost(probed)
+    host.overload()
+    host.up("starting" if is_redeployed else "unhealthy", 404)
+    host.run(100, step_s=2)
+    if is_redeployed:
+        host.up("starting", 404)
+    host.run(134, step_s=2)
+
+    assert host.incidents
+    assert not host.actions
+
+
+def test_a_wrong_port_is_reported_soon_after_the_start_but_not_during_it():
+    host = DockerHost()
+    host.up("starting", 502, ChangeKind.UNIT)
+    host.find(WRONG_ADDRESS, WEB, cause_sites=(WEB,))
+    host.run(60, step_s=2)
+    assert not host.incidents
+    host.report_health("healthy")
+    host.listen()
+    host.run(22)
+
+    assert host.incidents
