@@ -100,9 +100,10 @@ def build_map(
             else:
                 omissions.append(found)
     unread = {it.name for it in readings if _is_unread(it)}
-    candidates = sites
+    candidates, in_containers = sites, {it.name for it in readings if it.container_networks}
     sites = sorted(
-        outermost(_with_earlier(sites, before.system_map.sites, unread)), key=lambda it: it.name
+        outermost(_with_earlier(sites, before.system_map.sites, unread), in_containers),
+        key=lambda it: it.name,
     )
     omissions += shadowed_sites(candidates, sites)
     if len(sites) > MAX_SITES:

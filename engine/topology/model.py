@@ -105,6 +105,8 @@ class Route(MapPart, frozen=True):
     """Whether this prefix takes precedence over patterns, as with nginx's ``^~``."""
     audience: Audience = Audience.LISTED
     """The clients that it admits, if it is restricted."""
+    inner_proxy: str = ""
+    """The container behind the site's proxy that has this route. Only there are ``upstreams`` valid."""
 
     @property
     def is_embedded(self) -> bool:

@@ -1,7 +1,7 @@
 """Derives the sites of a proxy from its virtual hosts. No I/O."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
 from msgspec.structs import asdict, replace
 
@@ -135,6 +135,7 @@ def _rank(host: VirtualHost) -> tuple[bool, ...]:
         is_placeholder,
         not is_public,
         not any(it.is_tls for it in host.bindings),
+        all(it.is_tls and it.port == 80 for it in host.bindings),
     )
 
 
@@ -177,7 +178,7 @@ def _bounded(routes: Sequence[Route]) -> tuple[Route, ...]:
     return (*found[:MAX_LOCATIONS], *rest)
 
 
-def outermost(sites: Sequence[Site]) -> Iterable[Site]:
+def outermost(sites: Sequence[Site], in_containers: Container[str] = ()) -> Iterable[Site]:
     """Return ``sites``, with each one that is behind another site's proxy merged into that site."""
     inner = {name for it in sites for name in it.callees if name != it.proxy}
     repeated = {
@@ -195,7 +196,11 @@ def outermost(sites: Sequence[Site]) -> Iterable[Site]:
             if it != site.proxy
         )
         further = (
-            replace(route, callees=route.callees or (it.proxy,))
+            replace(
+                route,
+                callees=route.callees or (it.proxy,),
+                inner_proxy=it.proxy * (it.proxy in in_containers),
+            )
             for it in behind
             if it
             for route in it.routes

@@ -39,7 +39,7 @@ _ERROR = re.compile(
 )
 _EXCEPTION = re.compile(r"(?:Error|Exception|NotFound|Timeout)\b(?: \[\w+\])?:|^error: ")
 _SEVERE = re.compile(r"(?i)fatal|\bemerg|\bcrit|panic|parse error|uncaught|failed at step")
-_MILD = re.compile(r"(?i)^.{0,60}?\b(?:warn(?:ing)?|notice|info|debug|deprecated)\b")
+_MILD = re.compile(r"(?i)^.{0,60}?\b(?:warn(?:ing)?|notice|info|debug|deprecated)\b|falling back")
 _FRAME = re.compile(r"\s+\S|Traceback \(most|#\d+ |During handling of|The above exception")
 _MANAGER = re.compile(
     r"^(?:Failed to start |\S+\.service: (?:Failed with|Start request|Can't open PID|(?:Main|Control) process))"

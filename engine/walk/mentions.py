@@ -175,7 +175,11 @@ class MentionTests:
                 if not (
                     is_absent or (test.problem is PathProblem.NOT_WRITTEN and test.path == "/")
                 ):
-                    detail = f"{test.problem} {test.path}" if test.path != path else test.problem
+                    detail = (
+                        f"{test.problem} {test.path}"
+                        if test.path != path
+                        else str(test.problem).removesuffix(" to")
+                    )
                     self._steps.append(Step(step, StepResult.FAILED, str(detail)))
                     # A denied read may come from a sandbox, while the file is rightly read-only.
                     is_guess = test.problem is PathProblem.NOT_WRITTEN and not error.is_write

@@ -18,6 +18,7 @@ from engine.core.net.host_names import is_address
 from engine.topology.model import PortState
 from engine.topology.proxy.container_records import ContainerRecord
 from engine.topology.proxy.model import Address, LabelProblem, ProxyConfig
+from engine.topology.reachable import serving_route
 from engine.walk.addresses import parsed
 from engine.walk.container_causes import absence, label_text, set_in
 from engine.walk.container_links import ContainerLinks
@@ -66,6 +67,9 @@ class ContainerRoutes:
         has_worked: bool = True,
     ) -> None:
         self._system, self._links = system, ContainerLinks(services, system)
+        if page.route and page.route.inner_proxy:
+            outer = [it for it in page.site.routes if not it.inner_proxy]
+            page = page._replace(route=serving_route(outer, page.path))
         site, route = page.site, page.route
         self._config = system.proxy_config(site.proxy) if self._links.records else ProxyConfig()
         names = {*site.host_names, *site.name_patterns}

@@ -164,7 +164,8 @@ class StartTests:
             invalid = Cause(not newer, subject, summary, command, (name,), True, kind)
             return invalid.with_evidence(newest_changes(name, newer))
         is_callees = service.records and cause and cause.services[:1] not in ((), (name,))
-        if cause is not None and (is_callees or cause.object.kind == CONFINEMENT):
+        is_new_path = service.records and cause and cause.is_new and cause.object.kind == "path"
+        if cause is not None and (is_callees or is_new_path or cause.object.kind == CONFINEMENT):
             return cause
         is_unread = bool(self._system.unread_logs(name))
         log = "its log was not read" if is_unread else "no error was found in its log"

@@ -12,6 +12,7 @@ from engine.topology.model import Site
 from engine.topology.routing import route_for
 from engine.walk.addresses import WEB_PORTS, is_local
 from engine.walk.errors import decisive_error
+from engine.walk.inner_proxies import empty_root, follow_inner_proxy
 from engine.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
 from engine.walk.logged_failures import logged_failure
 from engine.walk.logins import login_failure
@@ -81,6 +82,7 @@ def walk_site(
         cause = _lost_page(page, result, system)
         is_gone = cause is not None
     if result.is_failure or is_gone or (cause and cause.is_confirmed):
+        what += ", and a failure behind it" * (result.status == 401)
         return ended(Availability.DOWN, f"is down ({what})", cause)
     # The probe has reached this backend directly, which the proxy's user may be unable to do.
     gated = (
@@ -173,7 +175,7 @@ def _behind_firewall(
 def _dead_backend(pages: Sequence[PageTarget], inquiry: Inquiry) -> Cause | None:
     """Explain the first route of which no upstream accepts a connection."""
     for page in pages:
-        proxy, upstreams = page.site.proxy, page.upstreams[:MAX_ADDRESSES]
+        proxy, upstreams = page.caller, page.upstreams[:MAX_ADDRESSES]
         errors = [inquiry.connect(proxy, it) for it in upstreams]
         if errors and all(errors):
             return inquiry.why_unreachable(proxy, upstreams[0])
@@ -304,15 +306,17 @@ def _follow(
         is_denied = error is not None and error.number == errno.EACCES
         if error is not None and is_denied:
             return inquiry.mentions.paths(site.proxy, error), False
-        return None, False
+        inner = (services[it] for it in page.callees if it in services)
+        return _best([empty_root(it, page, result.status, system, inquiry) for it in inner]), False
     # Another process may hold the address of a service that could not start.
     if cause := next(filter(None, map(inquiry.ask_owner, filter(is_local, upstreams))), None):
         return cause if len(upstreams) == 1 else suspected(cause), False
     backends = [it.name for at in upstreams for it in inquiry.listening_at(at, site.proxy)]
     if not backends and (cause := next(filter(None, map(inquiry.ask_holder, upstreams)), None)):
         return cause, False
+    causes = [follow_inner_proxy(services[it], page, system, inquiry) for it in backends]
     backends += (it for it in (*page.callees, *site.callees) if it in services and upstreams)
-    causes = [inquiry.ask(it, directory, site.proxy) for it in dict.fromkeys(backends)]
+    causes += (inquiry.ask(it, directory, site.proxy) for it in dict.fromkeys(backends))
     cause = _best([*causes, routes.wrong_scheme(result.status)]) or inquiry.ask(
         site.proxy, directory, tests_calls=False
     )
@@ -350,9 +354,10 @@ def _follow_others(
         if (exact := route_for(site.routes, path)) and exact.upstreams and exact.path[:1] != "/":
             route = exact
         upstreams = route.upstreams[:MAX_ADDRESSES] if route is not None else ()
-        failing = [it for it in upstreams if inquiry.connect(site.proxy, it)]
+        proxy = (route.inner_proxy if route else "") or site.proxy
+        failing = [it for it in upstreams if inquiry.connect(proxy, it)]
         if failing and visits.status in (*_GATEWAY_ERRORS, *_TIMEOUTS):
-            return inquiry.why_unreachable(site.proxy, failing[0])
+            return inquiry.why_unreachable(proxy, failing[0])
         named = (*visits.services, *(route.callees if route is not None else ()))
         backends = [it for it in named if it in services and it != site.proxy] or backends
     else:

@@ -293,7 +293,7 @@ def _names_change(text: str, attempt: Attempt) -> bool:
     fault = attempt.fault
     owners = (fault.unit.rpartition("-")[0], *attempt.unit_aliases.get(fault.unit, ()))
     return names_target(text, fault) and (
-        fault.kind != "container" or any(it in text for it in owners)
+        fault.kind != "container" or fault.action == "duplicate" or any(it in text for it in owners)
     )
 
 

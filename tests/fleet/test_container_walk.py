@@ -245,3 +245,26 @@ def test_a_site_that_a_deploy_has_dropped_is_still_explained(host):
     walk = host.walk()
     assert walk["state"] == "unknown"  # No name server sends visitors here.
     assert host.position("shop.yaml", "shpo") in walk["cause"]["summary"]
+
+
+def test_the_route_of_a_second_proxy_is_tested_from_that_proxy(host):
+    def deploy(port):
+        action = f"return 404; }} location = / {{ proxy_pass http://app:{port}"
+        web = {
+            "labels": LABELS | {"traefik.docker.network": "front"},
+            "networks": ["front", "default"],
+            "depends_on": ["app"],
+        }
+        host.up(
+            "shop",
+            web=host.nginx("web.conf", action=action) | web,
+            app=host.nginx("app.conf", "9000") | {"networks": ["default"]},
+        )
+
+    host.proxy("traefik")
+    deploy(9000)
+    host.awaits(200)
+    assert [it for it in host.walk()["steps"] if it["result"] == "failed"] == []
+    deploy(9001)
+    summary = host.cause("walk.address", 502)["summary"]
+    assert summary.startswith("shop-web-1 connects to port 9001 of shop-app-1")

@@ -263,7 +263,7 @@ def _ask_upstreams(url: SplitResult, route: Route, send: Send, *, is_optional: b
         is_mounted = url.path == route.path and re.fullmatch(r"[\w/.-]*/", route.upstream_path)
         path = route.upstream_path if is_mounted else ""
     path = route.health_path or path
-    if not path or route.protocol not in ("http", "https"):
+    if not path or route.inner_proxy or route.protocol not in ("http", "https"):
         return reply
     name = (url.hostname or "") if route.protocol == "https" else ""
     headers, upstreams = _headers(url, {}, is_forwarded=True), own_upstreams(route)

@@ -542,9 +542,11 @@ def _paths(visited: Mapping[str, Mapping[str, int]]) -> set[tuple[str, str]]:
 
 
 def _backend_result(target: PageTarget, pid: int, pids: Mapping[str, Sequence[int]]) -> ProbeResult:
+    if target.caller != target.server:
+        pid = next(filter(network_of, pids.get(target.caller, ())), 0)
     if not pid:
-        return not_checked(f"{target.server} is not running")
-    # The route may be that of a second proxy, in a container behind the first.
+        return not_checked(f"{target.caller} is not running")
+    # A second proxy in another network may be the route's owner, and have no container record.
     others = (it for it in target.site.callees if it not in target.callees)
     further = [it for name in others for it in pids.get(name, ())[:1]]
     further = [it for it in further if network_of(it) and network_of(it) != network_of(pid)]

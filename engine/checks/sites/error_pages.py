@@ -19,6 +19,12 @@ _FATAL_END = re.compile(rb"<b>(?:fatal|parse) error</b>: [^<]*(?:<b>[^<]*</b>[^<
 _ERROR_DOCUMENT = re.compile(rb"<html[^<]*<head>\s*<title>[\w\\]*(?:error|exception): ")
 
 
+_BARE_ERROR = re.compile(
+    rb"(?:\s|<pre>)*+(?:[^<]{0,200}sqlstate\[\w{5}\]|traceback \(most recent call last\))[^<]*(?:</pre>\s*)?"
+)
+"""A database driver's error or a traceback, without any page around it."""
+
+
 def page_text(body: bytes, encoding: str) -> bytes:
     """Return a response's body without compression and in lower case, or nothing if it is invalid."""
     try:
@@ -57,7 +63,11 @@ def is_error_page(body: bytes, content_type: str) -> bool:
     if not is_html:
         return False
     head = _HEAD.match(start)
-    if _FATAL_START.match(body) or (head and _ERROR_TITLE.match(start, head.end())):
+    if (
+        _BARE_ERROR.fullmatch(start)
+        or _FATAL_START.match(body)
+        or (head and _ERROR_TITLE.match(start, head.end()))
+    ):
         return True
     if (found := _ERROR_DOCUMENT.search(end) or _FATAL_END.search(end)) is None:
         return False

@@ -154,7 +154,7 @@ def site_finding(
     origin = ""
     if route is not None and route.upstreams and is_passed_on:
         names = target.callees or map(str, route.upstreams)
-        origin = f"; {site.proxy} routes it to {', '.join(names)}"
+        origin = f"; {target.caller} routes it to {', '.join(names)}"
         origin += ", where no known service listens" if target.has_no_backend else ""
     elif route is not None and route.directory and result.is_connected:
         origin = f"; {site.proxy} serves it from {route.directory}"

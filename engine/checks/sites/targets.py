@@ -84,6 +84,11 @@ class PageTarget(NamedTuple):
         return self.site.proxy
 
     @property
+    def caller(self) -> str:
+        """The proxy that connects to the route's upstreams."""
+        return (self.route.inner_proxy if self.route else "") or self.site.proxy
+
+    @property
     def callees(self) -> tuple[str, ...]:
         return self.route.callees if self.route else ()
 

@@ -127,7 +127,8 @@ def _on_map(service: WalkedService, memory: MapMemory) -> WalkedService:
     ports = {it.port for it in listeners} - {0}
     calls = (*known, *(it for it in named if it.port not in ports and it not in listeners))
     own = [it for it in sites if it.proxy == name]
-    routed = (it for site in own for route in site.routes for it in route.upstreams)
+    routes = (it for site in sites for it in site.routes if (it.inner_proxy or site.proxy) == name)
+    routed = (at for it in routes for at in it.upstreams)
     directories = (at.directory for it in sites for at in it.routes if _runs(name, it, at))
     return replace(
         service,

@@ -310,6 +310,15 @@ class CertificateCollector(Collector):
     ) -> Iterator[ServedChain]:
         owners = {it.port: it.service for it in self._listeners if not it.network_pid}
         sites = {name: it.name for it in context.system_map.sites for name in it.host_names}
+        # Behind a proxy that ends TLS, no browser sees a server's own certificate.
+        hidden = {
+            (callee, name)
+            for it in context.system_map.sites
+            if it.is_tls
+            for callee in it.callees
+            if callee != it.proxy
+            for name in it.host_names
+        }
         requested: set[tuple[str, int]] = set()
         requested_chains: set[tuple[str, Certificate]] = set()
         for endpoint, reading in self._readings.items():  # Discovered endpoints come last.
@@ -340,7 +349,9 @@ class CertificateCollector(Collector):
                 chain=reading.chain,
                 service=service,
                 has_users=has_users,
-                distrust=reading.distrust or "",
+                distrust=""
+                if (service, endpoint.server_name) in hidden
+                else reading.distrust or "",
                 was_trusted=self._was_trusted(endpoint),
                 site=sites.get(endpoint.server_name, ""),
             )

@@ -57,3 +57,9 @@ def test_only_a_document_that_stops_in_its_text_is_unfinished():
     page = b"<!doctype html><html><title>a</title><body><p>some text</p></body></html>\n"
     assert is_unfinished(page[:50])
     assert not any(map(is_unfinished, (page, page[:43], page + b"served in 2 ms", b"plain text")))
+
+
+def test_a_driver_error_counts_only_without_a_page_around_it():
+    error = b"<pre>no connection: sqlstate[08006] [7] fatal: login failed</pre>"
+    assert is_error_page(error, "text/html")
+    assert not is_error_page(b"<h1>help</h1>" + error, "text/html")
