@@ -78,6 +78,10 @@ _PUBLIC_HEADER = re.compile(
     r"""(?i)\s*(?:add_header|header(?: always)? set) ["']?(?:access-control-|cache-control|vary)"""
 )
 """A response header whose value lists words such as "Authorization" or "private"."""
+_PRIVATE_MODE = re.compile(
+    r"""(?i)\s*["']?(?:(?:ipc|cgroupns)?mode|ipc|cgroup(?:ns)?|propagation|visibility)["']? ?[:=] ?["']?r?private["',]*"""
+)
+"""A setting for which "private" is a keyword, such as a container's ``IpcMode``."""
 _IMAGE_DIGEST = re.compile(r"(@sha256:[0-9a-f]{12})[0-9a-f]{52}\b")
 _IMAGE_ID = re.compile(r"ID: sha256:[0-9a-f]{64}")
 _RUN = re.compile(r"[A-Za-z0-9]+")
@@ -321,6 +325,8 @@ def _mask_named(text: str) -> str:
 def _named_secret(line: str) -> tuple[str, str, str] | None:
     """Split a line at its first secret: the text up to the name's end, the separator and the rest."""
     if not SECRET_HINT.search(line := line[:MAX_LINE_CHARS]) or _PUBLIC_HEADER.match(line):
+        return None
+    if _PRIVATE_MODE.fullmatch(line):
         return None
     for name in _NAME.finditer(line):
         if not is_secret_name(name[0]):

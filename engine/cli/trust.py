@@ -69,7 +69,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--force",
         dest="anyway",
         action="store_true",
-        help="allow automatic fixes even if they have not yet worked on this service",
+        help="set 'auto' without a record of successful fixes; with earns_trust = true, each type "
+        "of fix still needs approval until it has worked once on this service",
     )
     add_engine_arguments(parser)
 

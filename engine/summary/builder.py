@@ -60,7 +60,7 @@ from engine.summary.model import (
     UserImpact,
 )
 from engine.summary.names import label, labelled_anomaly
-from engine.summary.outage_times import clipped, total_ms
+from engine.summary.outage_times import SAME_END_MS, clipped, total_ms
 from engine.summary.phrases import anomaly_texts
 from engine.summary.requested_plans import manual_action_result
 from engine.summary.traffic_impact import Periods
@@ -185,6 +185,9 @@ def build_summary(
         and has_recovery_status(council, incident.key, RecoveryStatus.UNVERIFIED)
     )
     outages = clipped(seen.site_outages, seen.since_ms, seen.ended_ms) if seen.ended_ms else ()
+    sites_down_ms = total_ms(outages, seen.ended_ms)
+    if _probe_missed_outage(felt, sites_down_ms):
+        felt = UserImpact()
     return IncidentSummary(
         incident=incident.key,
         status=incident.status,
@@ -223,9 +226,19 @@ def build_summary(
         is_removed=is_over and council is not None and was_closed_by_removal(council, incident),
         is_unverified=is_unverified,
         served_ms=0 if is_unverified or seen.served_ms <= seen.since_ms else seen.served_ms,
-        sites_down_ms=total_ms(outages, seen.ended_ms),
+        sites_down_ms=sites_down_ms,
         action_result=manual_action_result(incident, council) if council is not None else "",
     )
+
+
+def _probe_missed_outage(impact: UserImpact, sites_down_ms: int) -> bool:
+    """Check whether ``impact`` rests on a probe that succeeded during much of the sites' outage.
+
+    The probe of the user-facing URL may request another site, or accept an error page.
+    """
+    missed_ms = sites_down_ms - impact.lasted_ms
+    is_probed = impact.lasted_ms > 0 and not (impact.is_counted or impact.failed)
+    return is_probed and missed_ms > max(SAME_END_MS, sites_down_ms // 3)
 
 
 def _instance_label(machine: IncidentStateMachine | None, entry: str) -> str:

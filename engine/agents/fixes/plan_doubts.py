@@ -12,9 +12,10 @@ from engine.agents.fixes.remedy import IncidentView
 from engine.changes.undo_risks import REFUSED_REQUESTS
 from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.consensus.cluster.approval_reasons import (
-    ALWAYS_ASKS,
     BLAMED_BY_ELIMINATION,
     FAULT_RETURNED,
+    STILL_SERVING,
+    UNUSUAL_PAGE_ONLY,
     WAITS_FOR_PEER,
 )
 from engine.consensus.state_machine.probation import relapsed_incidents
@@ -145,10 +146,10 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
     if not (only_revives or window.is_rehearsal) and relapsed_incidents(machine, view.incident):
         reasons.add(FAULT_RETURNED)
     if _rests_on_page_comparison(plan, window, view.now_ms):
-        reasons.add(ALWAYS_ASKS)
+        reasons.add(UNUSUAL_PAGE_ONLY)
     if machine.law.fold >= 5:
         if _interrupts_working_routes(plan, window, view.now_ms):
-            reasons.add(ALWAYS_ASKS)
+            reasons.add(STILL_SERVING)
         return replace(plan, approval_reasons=tuple(sorted(reasons.union(plan.approval_reasons))))
     return None if reasons and machine.mode(plan, view.incident) is Policy.AUTO else plan
 

@@ -6,6 +6,8 @@ ALWAYS_ASKS = "always-asks"
 BLAMED_BY_ELIMINATION = "blamed-by-elimination"
 WAITS_FOR_PEER = "waits-for-peer"
 FAULT_RETURNED = "fault-returned"
+UNUSUAL_PAGE_ONLY = "unusual-page-only"
+STILL_SERVING = "still-serving"
 
 APPROVAL_REASONS = {
     ALWAYS_ASKS: "this kind of fix never runs unattended",
@@ -14,6 +16,8 @@ APPROVAL_REASONS = {
     DATA_STORE_VERSION: risk_reason(DATA_STORE_VERSION),
     REFUSED_REQUESTS: risk_reason(REFUSED_REQUESTS),
     FAULT_RETURNED: "the service has failed again soon after its last fix",
+    UNUSUAL_PAGE_ONLY: "the only sign of an outage is a changed page, which may be intended",
+    STILL_SERVING: "the restart interrupts a service that still serves most requests",
 }
 """The ids are stored in ledgers, so they never change. An unknown id requires approval too."""
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from engine.checks.model import CheckReport
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.installation import COMMAND
+from engine.core.lifecycle import ContainerHealth
 from engine.incidents.views.coverage import (
     name_services,
     unavailable_check_rows,
@@ -114,6 +115,7 @@ def _service_gaps(
             for it in own
             if not (it.job or it.name in settings.health or window.is_asked(it.name))
             and it.name not in probed
+            and not _has_container_check(it, window)
         ],
         "No health check tests {}",
         lambda key, _: f'[health] {key} = "http://HOST:PORT/PATH" (or tcp://HOST:PORT)',
@@ -132,6 +134,12 @@ def _service_gaps(
         "The user requests to {} are not counted",
         lambda _, name: f'[[checks.traffic.access_log]] service = {name}, path = "FILE"',
     )
+
+
+def _has_container_check(service: ServiceSpec, window: SlidingWindow) -> bool:
+    status = window.status(service.name)
+    health = status.life.health if status is not None and status.life is not None else None
+    return health in (ContainerHealth.STARTING, ContainerHealth.HEALTHY, ContainerHealth.UNHEALTHY)
 
 
 def _grouped(

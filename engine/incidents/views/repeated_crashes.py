@@ -47,6 +47,8 @@ class _Restart(msgspec.Struct):
     exit: str
     is_reported: bool = False
     """Whether an incident about the service was open."""
+    is_superseded: bool = False
+    """Whether the orchestrator has since reset its count, as it does for a new container."""
 
 
 class _RestartHistory:
@@ -61,6 +63,9 @@ class _RestartHistory:
 
     def observe(self, status: ServiceStatus, now_ms: int, *, is_counted: bool) -> None:
         added, self._count = status.restarts - self._count, status.restarts
+        if added < 0:
+            for it in self.restarts:
+                it.is_superseded = True
         if is_counted:
             self.restarts.extend(_Restart(now_ms, "") for _ in range(min(added, MAX_RESTARTS)))
         while self.restarts and now_ms - self.restarts[0].at_ms > CRASH_WINDOW_MS:
@@ -73,6 +78,11 @@ class _RestartHistory:
     def mark_reported(self, now_ms: int) -> None:
         for it in self.restarts:
             it.is_reported |= now_ms - it.at_ms <= DETECTION_MS
+
+    def drop_resolved(self) -> None:
+        """Drop the restarts of closed incidents if the crashing instance has been replaced."""
+        kept = (it for it in self.restarts if not (it.is_reported and it.is_superseded))
+        self.restarts = deque(kept, maxlen=MAX_RESTARTS)
 
     def repeated(self, now_ms: int, *, is_server: bool) -> list[_Restart]:
         """Return the restarts that are worth a warning, oldest first."""
@@ -121,6 +131,8 @@ class RepeatedCrashes:
                 continue
             if spec.name in troubled:
                 history.mark_reported(now_ms)
+            else:
+                history.drop_resolved()
             is_server = window.is_asked(spec.name) or manifest.is_server(spec.name)
             if restarts := history.repeated(now_ms, is_server=is_server):
                 unreported = sum(not it.is_reported for it in restarts)

@@ -76,7 +76,7 @@ from engine.summary.formatting import (
     symptom_texts,
 )
 from engine.summary.impact import ImpactTracker
-from engine.summary.model import IncidentSummary
+from engine.summary.model import ExitKind, IncidentSummary
 from engine.summary.names import command_name, label, labelled
 from engine.summary.phrases import describe_action
 from engine.summary.requested_plans import proposal_origin
@@ -381,7 +381,8 @@ def _fault_key(account: IncidentSummary) -> str:
     if account.suspects:
         best = account.suspects[0]
         check = best.finding.check if best.finding is not None else ""
-        return " ".join(filter(None, (best.service, best.kind, logged_cause_id(best), check)))
+        stop = ExitKind.STOPPED if best.exit_kind is ExitKind.STOPPED else ""
+        return " ".join(filter(None, (best.service, best.kind, logged_cause_id(best), check, stop)))
     if account.declared_by:
         return account.incident  # A declaration is never a repeat.
     return " ".join(sorted(it.name for it in account.alerts)) or account.subject

@@ -12,6 +12,8 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.stream.state import NO_DATA, Health, ScreenState, TrendRow
+from engine.summary.findings import sites_with_error_page
+from engine.summary.formatting import down_site_names
 from engine.summary.impact import PROBE_CALLER
 from engine.summary.model import IncidentSummary
 
@@ -149,7 +151,7 @@ def _from_first_value(row: TrendRow) -> TrendRow:
 def impact_service(
     summary: IncidentSummary, fleet: Manifest, trends: Mapping[str, TrendRow]
 ) -> str:
-    """Return the service whose trend best shows an incident's impact, or "" if none has a trend.
+    """Return the service whose trend best shows an incident's impact, or "" if no trend shows it.
 
     If users are affected, that is the service which they call. Otherwise it is the suspect.
     """
@@ -158,4 +160,7 @@ def impact_service(
     entries = [it.callee for it in fleet.call if fleet.spec(it.caller) is None]
     related = [it for it in entries if it in (*own, *callers)]
     ordered = (*related, *entries, *own) if summary.felt.subject else (*own, *related, *entries)
-    return next((it for it in (*ordered, *callers) if it in trends), "")
+    best = next((it for it in (*ordered, *callers) if it in trends), "")
+    # The probe of the user-facing URL may request another site, or accept an error page.
+    is_missed = not summary.felt.subject or sites_with_error_page(summary.findings)
+    return "" if best and trends[best].is_probe and down_site_names(summary) and is_missed else best

@@ -52,6 +52,9 @@ _EXCEPTION_HEADER = re.compile(
     r"(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable):(?:.{0,256}:)?$"
 )
 """An exception line whose message starts on the next line."""
+_USAGE_HEADER = re.compile(r"(?i)usage(?: of \S{1,200})?:(?! *\d)")
+_USAGE_S = 2.0
+"""A program prints its whole usage text within this time."""
 _TAGS = r"(?:\s*\[[^\[\]]{0,80}\]){0,4}\s*"
 _EMPTY_RUBY_LINE = re.compile(
     rf"[WEFA], \[[^\]]{{1,60}}\]\s*(?:[A-Z]{{3,5}} )?(?:-- [\w.-]{{0,40}}:?)?{_TAGS}"
@@ -132,6 +135,8 @@ class LogReader:
         """An exception line whose message is expected on the next line."""
         self._announced: _ParsedLine | None = None
         """An error line without a message, whose level belongs to the next line."""
+        self._usage: _ParsedLine | None = None
+        """The first line of the latest usage text."""
 
     def read(self, line: bytes, now_s: float) -> LogRecord | None:
         """Parse ``line`` into a record, or return None. ``now_s`` is the default timestamp."""
@@ -150,6 +155,7 @@ class LogReader:
             return None
         said = self._with_announced_level(said)
         part = self._stack.part(said.body.strip(), is_inner=said.is_inner)
+        is_usage = self._follow_usage(said) and part is StackLineKind.NONE
         if is_past_logger and not self._tells(said, part):
             self._below = 0
             return None
@@ -166,7 +172,7 @@ class LogReader:
                 self.is_of_others = True
                 return None
         severity = said.severity
-        if part is StackLineKind.BESIDE:
+        if is_usage or part is StackLineKind.BESIDE:
             return LogRecord(said.at_s, service, "info", said.body[:MAX_BODY], said.trace_id)
         if self._level is not None:
             severity = _found_by(self._level, text) or severity
@@ -183,6 +189,18 @@ class LogReader:
         stack = (said.stack or stack_within_limit(said.body)) if severity in _PROBLEM_LEVELS else ""
         body = with_source(body, said.source)
         return LogRecord(said.at_s, service, severity, body, said.trace_id, stack)
+
+    def _follow_usage(self, line: _ParsedLine) -> bool:
+        """Track usage texts, and return whether ``line`` is an indented line of one.
+
+        An error on stderr can arrive in the middle of a usage text on stdout, so it does not end it.
+        """
+        if not line.is_inner and _USAGE_HEADER.match(line.body):
+            self._usage = line
+        head = self._usage
+        if head is None or not line.is_inner:
+            return False
+        return head.by == line.by and abs(line.at_s - head.at_s) <= _USAGE_S
 
     def _with_announced_level(self, said: _ParsedLine) -> _ParsedLine:
         """Return a parsed log line with the level of a preceding error line that had no message.

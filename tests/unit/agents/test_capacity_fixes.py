@@ -14,7 +14,7 @@ from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import PeerWait, ServiceSockets
 from engine.consensus.cluster import action_catalogue
-from engine.consensus.cluster.approval_reasons import ALWAYS_ASKS
+from engine.consensus.cluster.approval_reasons import ALWAYS_ASKS, STILL_SERVING
 from engine.consensus.cluster.generic_actions import block_action, is_exhausted_restart
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import encode
@@ -86,7 +86,7 @@ def test_an_exhausted_service_is_restarted_although_only_one_route_fails(line):
     log(site, line, 30)
     plan = last_plan(site)
     assert [it.service for it in plan.actions] == [WEB]
-    assert ALWAYS_ASKS in plan.approval_reasons
+    assert (ALWAYS_ASKS if line == WORKERS else STILL_SERVING) in plan.approval_reasons
     assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL
 
 

@@ -755,7 +755,7 @@ def test_an_undo_needs_approval_if_only_an_unusual_page_shows_the_outage(usual_s
     site.find(SITE_DOWN, WEB, value=200, limit=usual_size, site="shop.test")
     site.run_until(lambda: undos(site), 90)
     plans = {it.plan for it in site.submitted if isinstance(it, PlanProposed)}
-    assert {bool(it.approval_reasons) for it in plans} == {bool(usual_size)}
+    assert {it.approval_reasons for it in plans} == {("unusual-page-only",) if usual_size else ()}
 
 
 @pytest.mark.parametrize(

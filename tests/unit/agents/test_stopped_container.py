@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.core.lifecycle import ContainerHealth
 from engine.core.types import StartService
+from engine.incidents.views.situation import troubles
 from engine.integrations.docker.state import parse_exit_events, state_from_docker
 from engine.summary.builder import build_summary
 from engine.summary.formatting import headline
@@ -45,3 +46,5 @@ def test_a_database_left_stopped_is_called_stopped_and_started(events, code, sta
     [incident] = server.incidents
     assert {(type(it), it.service) for it in server.actions} == {(StartService, DB)}
     assert "db was stopped" in headline(build_summary(incident, server.council))
+    [problem], _ = troubles(server.council, server.windows[0], {}, now_ms=server.now_ms)
+    assert problem.fault.endswith(" stopped"), "a stop is not a recurrence of a crash"

@@ -255,3 +255,10 @@ def test_a_diff_of_large_files_is_bounded() -> None:
 
     assert len(lines) == MAX_DIFF_LINES + 1
     assert lines[-1].endswith("more lines not shown)")
+
+
+def test_private_is_shown_only_as_the_keyword_of_a_mode() -> None:
+    for line in ("CgroupnsMode: private", "IpcMode: private", '  ipc: "private"'):
+        assert f"+{line}" in diff("", line)
+    for line in ("password: private", "mode: private123", "mode: private hunter2"):
+        assert "<secret>" in diff("", line)

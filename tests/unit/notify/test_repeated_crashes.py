@@ -156,3 +156,22 @@ def test_crashes_during_an_incident_are_in_its_notification_and_get_no_second_on
         assert facts[FieldLabel.RESTARTS].endswith(
             "restarted 3 times in 50 s, last with signal 11 (SIGSEGV)."
         )
+
+
+@pytest.mark.parametrize("is_replaced", [True, False])
+def test_the_crashes_of_a_replaced_container_end_with_their_incident(*, is_replaced: bool) -> None:
+    site = RestartingSite()
+    site.kill(WEB)
+    site.fail_users()
+    site.wait(20)
+    site.crash(WEB, "code 2", times=3)
+    if is_replaced:
+        site.restart(WEB)
+    site.wait(5)
+    assert site.warnings
+
+    site.heal()
+    site.wait(120)
+
+    assert not site.council.open_incidents
+    assert bool(site.warnings) != is_replaced

@@ -11,6 +11,11 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.incidents.views.situation import troubles
+from engine.incidents.views.trends import impact_service
+from engine.stream.state import TrendRow
+from engine.summary.builder import SummaryContext, build_summary
+from engine.summary.formatting import describe_losses, headline
+from engine.summary.model import UserImpact
 from tests.cluster_harness import AGENTS
 from tests.unit.agents.checked_site import DB, PROXY, WEB, WIKI, Site
 from tests.unit.agents.test_site_outages import fail, server
@@ -59,3 +64,36 @@ def test_the_site_of_another_incident_is_not_named(server: Site) -> None:
     fail(server, "shop.test", 502)
 
     assert first_title(server, PROXY).startswith("shop.test: ")
+
+
+@pytest.mark.parametrize(("probed_s", "shown_s"), [(10, 50), (45, 45)])
+def test_a_probe_that_missed_most_of_an_outage_does_not_give_its_duration(
+    server: Site, probed_s: int, shown_s: int
+) -> None:
+    fail(server, "wiki.test", 500)
+    server.run(20)
+    began_ms, ended_ms = server.now_ms - 50_000, server.now_ms
+    probed = UserImpact("user", 990, lasted_ms=1_000 * probed_s, is_probe_only=True)
+    seen = SummaryContext(
+        since_ms=began_ms, ended_ms=ended_ms, felt=probed, site_outages=((began_ms, ended_ms),)
+    )
+
+    summary = build_summary(server.incidents[0], server.council, seen)
+
+    assert f"for {shown_s} s" in describe_losses(summary)
+    assert probed_s == shown_s or "probes" not in headline(summary)
+
+
+@pytest.mark.parametrize(
+    ("status", "subject", "charted"), [(500, "", ""), (200, "user", ""), (500, "user", PROXY)]
+)
+def test_a_probe_that_does_not_see_the_outage_is_not_its_impact_chart(
+    server: Site, status: int, subject: str, charted: str
+) -> None:
+    fail(server, "wiki.test", status)
+    server.run(60, step_s=3)
+    seen = SummaryContext(felt=UserImpact(subject))
+    summary = build_summary(server.incidents[0], server.council, seen)
+    trend = TrendRow(PROXY, server.now_ms, 10_000, (0,), (0,), (5,), is_probe=True)
+
+    assert impact_service(summary, server.council.manifest, {PROXY: trend}) == charted

@@ -15,6 +15,7 @@ from engine.checks.model import (
     HostUsage,
     RequestTotals,
 )
+from engine.core.lifecycle import ContainerHealth
 from engine.incidents import recorded_details
 from engine.incidents.postmortem.reliability import reliability
 from engine.incidents.recorded_details import DetailKind, read_details, write_detail
@@ -28,7 +29,7 @@ from engine.stream.queries import LogQuery
 from engine.stream.state import NO_DATA, Health, LinkRow, NodeRole, NodeRow, ScreenState, ServiceRow
 from engine.telemetry.samples import ChecksObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.unit.agents.checked_site import FLEET
+from tests.unit.agents.checked_site import DB, FLEET, Site
 
 DAY_MS = 86_400_000
 T = 20_000 * DAY_MS
@@ -209,3 +210,13 @@ def test_only_a_closed_incident_is_listed_as_having_no_automatic_fix():
     waiting = PastIncident("f/a#1", "a crashed", "awaiting_approval", T)
     assert waiting.done == "no fix so far"
     assert replace(waiting, status="recovered", closed_ms=T + 1).done == "no automatic fix"
+
+
+def test_a_container_with_a_working_health_check_is_no_gap():
+    site, names = Site(), {it.name for it in FLEET.service}
+    settings = ConfiguredMonitoring(False, names, names - {DB}, names)
+    for health, is_gap in (("unchecked", True), ("healthy", False), ("cannot run", True)):
+        site.processes[DB] = replace(site.processes[DB], health=ContainerHealth(health))
+        site.run(40, step_s=5)
+        gaps = gap_rows(ScreenState(site.now_ms), settings, site.windows[0], [])
+        assert ("health db" in gaps) == is_gap

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.adapters.log_lines import LogFormat, read
+from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
 from engine.telemetry.records import LogRecord
 
 NOW = 1_700_000_000.0
@@ -81,3 +81,20 @@ def test_a_line_that_is_not_an_object_with_a_message_is_ignored(line: bytes) -> 
 def test_any_bytes_are_a_record_or_nothing(line: bytes, form: LogFormat) -> None:
     found = read(line, form, "orders", NOW)
     assert found is None or (found.service == "orders" and found.body)
+
+
+@pytest.mark.parametrize("header", ["usage: app [<flags>]", "Usage of /bin/app:", "USAGE:"])
+@pytest.mark.parametrize("form", [LogFormat.PLAIN, LogFormat.JSON])
+@pytest.mark.parametrize("position", range(7))
+def test_a_usage_text_does_not_inherit_the_level_of_an_error(
+    header: str, form: LogFormat, position: int
+) -> None:
+    error = 'Error parsing arguments: not a valid duration: "30days"'
+    lines = [header, "", "Flags:", "  --grace=10m", "      Use with server", "      mode only."]
+    lines.insert(position, error)
+    later = ["ERROR: cannot start", "  the port is in use"]
+    reader = LogReader(form, "app")
+
+    records = {it: reader.read(it.encode(), NOW + 5 * (it in later)) for it in lines + later}
+
+    assert [line for line, it in records.items() if it and it.severity != "info"] == [error, *later]
