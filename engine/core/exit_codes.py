@@ -7,6 +7,7 @@ of parts that are separated by commas, such as ``signal 9, restarted 3 times``.
 import re
 from typing import NamedTuple
 
+MAX_SIGNAL = 64
 SIGNAL_EXIT_BASE = 128
 OUT_OF_MEMORY = 137
 """Exit code for SIGKILL, which the kernel sends when memory runs out.
@@ -78,5 +79,9 @@ def with_error_state(text: str, manager: str) -> str:
 
 
 def describe_exit_code(code: int) -> str:
-    """Format an exit code as ``code N``, or as ``signal N`` if it is above 128."""
-    return signal_text(code - SIGNAL_EXIT_BASE) if code > SIGNAL_EXIT_BASE else code_text(code)
+    """Format an exit code as ``code N``, or as ``signal N`` if it is 128 plus a signal's number."""
+    return (
+        signal_text(code - SIGNAL_EXIT_BASE)
+        if 0 < code - SIGNAL_EXIT_BASE <= MAX_SIGNAL
+        else code_text(code)
+    )

@@ -82,7 +82,6 @@ def walk_site(
         cause = _lost_page(page, result, system)
         is_gone = cause is not None
     if result.is_failure or is_gone or (cause and cause.is_confirmed):
-        what += ", and a failure behind it" * (result.status == 401)
         return ended(Availability.DOWN, f"is down ({what})", cause)
     # The probe has reached this backend directly, which the proxy's user may be unable to do.
     gated = (
