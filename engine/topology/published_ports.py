@@ -29,33 +29,35 @@ def with_port_states(
     for site in sites:
         proxy, port = proxies.get(site.proxy), site.web_port
         last, state = before.get(site.name, PortState.UNUSED), PortState.UNUSED
+        is_first = site.name not in before
         if proxy is None or site.address is None or not proxy.service.listeners:
             state = last if proxy else state
         elif port in _ports_of(site, proxy):
             state = PortState.OPEN
         elif targets := {to for at, to in proxy.forwarded.items() if at.port == port}:
             # The visitors of an old container may come through a tunnel.
-            is_news = proxy.is_new_container or last is not PortState.UNUSED
+            is_news = (is_first and proxy.is_new_container) or last is not PortState.UNUSED
             is_needed = last is not PortState.UNUSED or proxy.name not in published
             if is_news and is_needed and targets.isdisjoint(_reachable(proxy)):
                 state = PortState.DEAD_END
         elif (
             port not in taken
             and proxy.is_new_container
-            and (last is not PortState.UNUSED or _seems_mistyped(site, proxy))
+            and (last is not PortState.UNUSED or (is_first and _seems_mistyped(site, proxy)))
         ):
             state = PortState.WITHDRAWN
         yield site if state is site.port_state else replace(site, port_state=state)
 
 
 def _seems_mistyped(site: Site, proxy: ServiceReading) -> bool:
-    """Check for a web port that is published under an unlikely number, as in ``433:443``.
+    """Check for a web port that a deploy has just published under an unlikely number, as in ``433:443``.
 
     Where the usual port is free, another one is chosen to be unprivileged, and for both schemes.
     """
     ports = _ports_of(site, proxy) if site.address and site.address.port == site.web_port else ()
     has_other = site.is_tls and any(at.port == to == 80 for at, to in proxy.forwarded.items())
-    return any(has_other or it < 1_024 for it in ports)
+    is_public = any(not it.host.startswith(("127.", "::1")) for it in proxy.forwarded)
+    return is_public and proxy.was_redefined and any(has_other or it < 1_024 for it in ports)
 
 
 def _reachable(proxy: ServiceReading) -> set[int]:

@@ -35,6 +35,8 @@ class ServiceReading(msgspec.Struct, frozen=True, kw_only=True):
     forwarded: Mapping[Address, int] = {}
     """The port in the container to which each of them leads."""
     is_new_container: bool = False
+    was_redefined: bool = False
+    """Whether that container is known to have another definition than its predecessor."""
 
     accepted: frozenset[Address] = frozenset()
     """The listeners of other processes whose connections the service handles, as a PM2 cluster does."""

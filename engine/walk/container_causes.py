@@ -193,7 +193,15 @@ def unused_volume(service: WalkedService) -> Cause | None:
     target = record.located(mount.target, f"volumes/{mount.target}")
     text = f"{record.name} has created its files anew in {directory}, while its volume {mount.volume} is mounted at {target}."
     subject, command = CheckedObject("volume", mount.volume), shlex.join(("ls", "-l", mount.source))
-    cause = Cause(True, subject, text, command, (service.name,), True, walk_causes.UNUSED_VOLUME.id)
+    cause = Cause(
+        service.is_store,
+        subject,
+        text,
+        command,
+        (service.name,),
+        True,
+        walk_causes.UNUSED_VOLUME.id,
+    )
     return cause.with_evidence("The earlier files are still in that volume.")
 
 

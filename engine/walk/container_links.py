@@ -76,6 +76,12 @@ class ContainerLinks:
         own = own and (self.named(own.network_owner) or own)
         return None if own is None or HOST_NETWORK in own.networks else own
 
+    def is_vacant(self, caller: str, address: Address) -> bool:
+        """Check for an address in the caller's network that a container has probably given up."""
+        own, (network, _, last) = self.network_of(caller), address.host.rpartition(".")
+        is_near = own is not None and any(it.rpartition(".")[0] == network for it in own.addresses)
+        return is_near and last != "1" and self.link(caller, address).target is None
+
     def is_store(self, link: Link) -> bool:
         """Check whether a link leads to a data store."""
         if service := self.service_of(link.target):

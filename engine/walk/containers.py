@@ -134,18 +134,20 @@ class ContainerTests:
                     and self.links.is_store(link)
                     and (cause := self._test(service, address))
                 ):
-                    return cause if self._is_cut_off(service, link) else suspected(cause)
+                    # A lookup that gets no answer fails for the application too.
+                    is_shown = cause.is_confirmed or link.is_deduced
+                    return replace(cause, is_confirmed=is_shown and self._is_cut_off(service, link))
             if service.has_just_crashed:
                 return suspected(self._inquiry.why_idle(service))
         return None
 
     def _is_cut_off(self, caller: WalkedService, link: Link) -> bool:
-        """Check whether a project's data store serves none of the containers that name it.
+        """Check whether a project's running data store serves none of the containers that name it.
 
-        One such container proves nothing, because it may only share a file of variables.
+        A container may only share a file of variables, and a stopped store may be optional.
         """
         store, own = link.target, caller.record
-        if not (store and own and own.project == store.project):
+        if not (store and own and store.is_running and own.project == store.project):
             return False
         links = (
             self.links.link(it.name, at)
@@ -153,11 +155,7 @@ class ContainerTests:
             if it.is_running and it.record and it.record.project == own.project
             for at in self.links.configured(it)[:MAX_LINKS]
         )
-        is_news = (
-            (store.is_running and store.is_disconnected)
-            or own.is_disconnected
-            or _age_s(link, caller) < NEW_S
-        )
+        is_news = store.is_disconnected or own.is_disconnected or _age_s(link, caller) < NEW_S
         return is_news and all(it.problem for it in links if it.target is store)
 
     def _was_logged_since(self, service: WalkedService, error: LoggedError, link: Link) -> bool:

@@ -36,8 +36,9 @@ def empty_root(
     if route is None or route.upstreams or not route.directory.startswith("/"):
         return None
     index = f"{route.directory.rstrip('/')}/index.html"
-    test = system.test_path(proxy.name, index, writes=False)
-    if test is None or test.problem is not PathProblem.MISSING:
+    paths = (index.removesuffix("html") + it for it in ("html", "htm", "php"))
+    tests = (system.test_path(proxy.name, it, writes=False) for it in paths)
+    if not all(it and it.problem is PathProblem.MISSING for it in tests):
         return None
     inquiry.steps.append(Step(f"{proxy.name} → {index}", StepResult.FAILED, "missing"))
     cause = page_file_cause(proxy.name, index, f"{record.name} has no {index}.")

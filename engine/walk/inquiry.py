@@ -473,7 +473,11 @@ class Inquiry:
         if not is_local(address):
             summary = f"{caller} cannot connect to {name} ({os.strerror(number or 0).lower()})."
             return Cause(
-                True, subject, summary, services=involved, check=walk_causes.UNREACHABLE.id
+                not self.containers.links.is_vacant(caller, address),
+                subject,
+                summary,
+                services=involved,
+                check=walk_causes.UNREACHABLE.id,
             )
         return self._why_nothing_listens(caller, address, subject)
 

@@ -29,7 +29,7 @@ from tests.fleet.docker_machine import compose_tool
 
 pytestmark, machine = changes.pytestmark, changes.machine
 PROJECT = """name: shop
-x-app: &app {image: "shop/web:1.0", environment: ["MODE=${MODE}"], stop_grace_period: 0s, network_mode: none}
+x-app: &app {image: "shop/web:1.0", environment: ["MODE=${MODE}"], stop_grace_period: 0s, network_mode: none, restart: unless-stopped}
 services:
   db:
     <<: *app

@@ -278,7 +278,7 @@ def _companions(blamed: Suspicion, view: IncidentView) -> list[RevertChange]:
         or changes[it.changes[0]].old_version == changes[blamed.changes[0]].old_version
     ]
     failing = [it for it in suspected_deployments(window, siblings) if _is_justified(it, view)]
-    edited = [it for it in _edited_together(window, blamed) if _needs_undo(it, blamed, view)]
+    edited = [it for it in _edited_together(window, blamed) if _needs_undo(it, view)]
     found: dict[ServiceName, RevertChange] = {}
     for it in sorted((*failing, *alike, *edited), key=lambda it: it.service):
         spec = manifest.spec(it.service)
@@ -305,17 +305,14 @@ def _edited_together(window: SlidingWindow, deployment: Suspicion) -> list[Suspi
     ]
 
 
-def _needs_undo(edited: Suspicion, blamed: Suspicion, view: IncidentView) -> bool:
-    """Check whether a service has failed since a shared edit, or must match a data store that is restored."""
+def _needs_undo(edited: Suspicion, view: IncidentView) -> bool:
+    """Check whether a service has failed since a shared edit."""
     window, manifest, service = view.window, view.machine.manifest, edited.service
     readings, observed = window.changes.readings(edited.changes[0]), window.life(service)
     if readings is None or readings.was_down or is_stopped(window, service):
         return False
     stores = {it.name for it in manifest.service if it.stateful}
-    is_client = any((it.caller, it.callee) == (service, blamed.service) for it in manifest.call)
     if _is_justified(edited, view) or window.dead_for(service, view.now_ms)[0]:
-        return True
-    if is_client and blamed.service in stores and service not in stores:
         return True
     fails = (observed is not None and observed.life.health is ContainerHealth.UNHEALTHY) or any(
         it.is_site_outage and it.service == service and service not in stores

@@ -88,10 +88,11 @@ def _dependents(service: str, project: Sequence[DockerContainer]) -> list[Docker
 
 
 def _needs_compose(container: DockerContainer, project: Sequence[DockerContainer]) -> bool:
-    """Check for a job, which may migrate data, or for files and hooks that Compose adds at the start."""
+    """Check for a possible job, which may migrate data, or for files and hooks that Compose adds at the start."""
     files = project_files(container.labels, FileReader())
     return (
         any(conditions_of(it).get(container.labels[SERVICE]) == COMPLETED for it in project)
+        or container.host_config.restart_policy.name not in ("always", "unless-stopped")
         or may_copy_files(files)
         or any("post_start" in it for it in files.values())
     )

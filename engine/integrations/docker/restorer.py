@@ -34,6 +34,7 @@ from engine.integrations.docker.state import ID_DIGITS
 from engine.integrations.docker.validators import validation_command
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
+from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.restorer import PartChange, Restorer
 from engine.platforms.tools import ActionRefusedError
 
@@ -98,7 +99,10 @@ class ContainerRestorer(Restorer):
             await _validate(undo.newest, undo.wanted)
         if not isinstance(undo.binding, Compose):
             return await _activate(undo, context)
-        before = await project_containers(undo.binding.project)
+        try:
+            before = await project_containers(undo.binding.project)
+        except StateUnavailableError:
+            return await _activate(undo, context)
         failure = await _activate(undo, context)
         if not failure and (left := await start_dependents(undo.binding, before)):
             context.remind(left)

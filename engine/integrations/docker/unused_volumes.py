@@ -32,6 +32,7 @@ def find_unused_volume(record: ContainerRecord, variables: Iterable[str]) -> Unu
         if it.is_absolute() and ":" not in str(it)
         for at in (it, *it.parents[:-1])
     )
+    idle = {it: found for it, found in idle.items() if it.target not in named}
     for directory in islice(named, MAX_DIRECTORIES):
         if directory == "/" or ((holder := record.mount_of(directory)) and _is_kept(holder)):
             continue

@@ -8,7 +8,7 @@ from engine.topology.published_ports import with_port_states
 from engine.topology.readings import Network, ServiceReading
 
 
-def state(ports, last="unused", host="::", taken=(), **fields):
+def state(ports, last="", host="::", taken=(), **fields):
     forwarded = {Address("::", at): to for at, to in ports.items()}
     proxy = ServiceReading(
         service=Service("edge", listeners=(Listener(Address(host, 80)),)),
@@ -16,12 +16,12 @@ def state(ports, last="unused", host="::", taken=(), **fields):
         container_networks=frozenset({"front"}),
         forwarded=forwarded,
         published=frozenset(forwarded),
-        **{"is_new_container": True, **fields},
+        **{"is_new_container": True, "was_redefined": True, **fields},
     )
     site = Site("shop", "edge", address=Address("127.0.0.1", 80))
     machine = Network(listening=frozenset(Address("::", it) for it in taken))
-    earlier = Site("shop", "edge", port_state=PortState(last))
-    return next(with_port_states([site], [proxy], machine, [earlier])).port_state
+    earlier = [Site("shop", "edge", port_state=PortState(last))] if last else []
+    return next(with_port_states([site], [proxy], machine, earlier)).port_state
 
 
 @pytest.mark.parametrize(
@@ -34,6 +34,9 @@ def state(ports, last="unused", host="::", taken=(), **fields):
         ({80: 81}, {"is_new_container": False, "last": "dead_end"}, "dead_end"),
         ({80: 81, 8080: 80}, {}, "unused"),
         ({8080: 80}, {}, "unused"),
+        ({80: 81}, {"last": "unused"}, "unused"),
+        ({90: 80}, {"last": "unused"}, "unused"),
+        ({90: 80}, {"was_redefined": False}, "unused"),
         ({8080: 80}, {"last": "open"}, "withdrawn"),
         ({90: 80}, {}, "withdrawn"),
         ({90: 80}, {"taken": [80]}, "unused"),

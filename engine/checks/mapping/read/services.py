@@ -123,6 +123,7 @@ class ServiceReader:
             container_hosts=frozenset(at for it in own for at in (it.name.lower(), *it.addresses)),
             published=frozenset(at for it in own if it.is_running for at in it.published),
             forwarded={at: to for it in own if it.is_running for at, to in it.published.items()},
+            was_redefined=any(it.former_labels for it in own),
             is_new_container=any(it.is_new_at(now_ms / 1_000) for it in own),
         )
         if not running:

@@ -35,8 +35,9 @@ def find_mismatches(
         leaves = {
             path: it for path in named for it in parse_certificates(_read(pid, path).encode())[:1]
         }
-        if not (unserved := _unserved(config, leaves, served)):
-            return _missing(pid, config, served)
+        missing = _missing(pid, config, served)
+        if missing or not (unserved := _unserved(config, leaves, served)):
+            return missing
         texts = ((path, _read(pid, path)) for path in config.tls_files)
         keys = {path: public_keys_in(text) for path, text in texts if "PRIVATE KEY" in text}
     except (OSError, ValueError):
