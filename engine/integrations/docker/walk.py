@@ -34,6 +34,7 @@ from engine.walk.read.platforms import (
 from engine.walk.repairs import Repair
 
 MAX_CONTAINERS, MAX_START_LINES = 2, 80
+CRASH_SPAN_S = 10
 _COLOUR = re.compile(r"\x1b\[[\d;]{0,20}m")
 
 
@@ -98,7 +99,8 @@ class DockerWalk(WalkPlatform):
             return LastStart([OutputLine(0, it) for it in refusal], is_complete=True)
         lines = self.output(replace(service, containers=service.containers[:1]), 0)
         if record.is_running and service.has_just_crashed:
-            lines = [it for it in lines if it.at_s <= record.finished_s + 0.1]
+            # Docker keeps no start time of the crashed run, and earlier runs may have other errors.
+            lines = [it for it in lines if -0.1 <= record.finished_s - it.at_s <= CRASH_SPAN_S]
         else:
             # Docker notes the start after the process has begun, and perhaps after it has failed.
             lines = [it for it in lines if it.at_s >= record.started_s - 2]
