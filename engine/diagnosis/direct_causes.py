@@ -65,8 +65,13 @@ def fits(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
         return True
     if not onset_fits(finding, outage) or is_of_other_site(finding, outage):
         return False
-    if finding.is_cause and not outage.sites.isdisjoint(finding.cause_sites):
-        return True  # A site also needs its proxy, which is no dependency of its backend.
+    # A site also needs its proxy, which is no dependency of its backend. A walk's finding names both.
+    if (
+        finding.is_cause
+        and not finding.check.is_reproduced
+        and outage.sites & set(finding.cause_sites)
+    ):
+        return True
     # A queue that grows behind a service does not make that service fail.
     is_backlog = finding.check.fault is FaultKind.BACKLOG
     reached = outage.services if is_backlog else with_dependencies(outage.services, manifest)

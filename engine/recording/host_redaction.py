@@ -247,8 +247,8 @@ def _without(line: str, name: str, secret: str) -> str:
         return line.replace(f":{secret}@", f":{MASK}@").replace(f"//{secret}@", f"//{MASK}@")
     if name and f"{name}{secret}" in line and secret.startswith("/"):
         return line  # This is a path through a directory such as "private".
-    if re.fullmatch(r"[\w-]+@(?:file|docker)(?:, ?[\w@-]+)*", line):
-        return line  # These are the names of Traefik's middlewares, such as auth@file.
+    if name and f"{name}{secret}" in line and re.fullmatch(r"@[a-z]{3,10}", secret):
+        return line  # This is a qualified name, such as auth@file.
     start = line.find(name) + len(name) if name in line else 0
     return line[:start] + line[start:].replace(secret, MASK, 1)
 

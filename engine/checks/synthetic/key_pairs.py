@@ -15,7 +15,7 @@ KEY_MISMATCH = Check(
     title="A TLS certificate is missing, or does not match its private key",
     why="The proxy cannot load the certificate, so it presents another one or fails to start.",
     condition="The finding is critical if none of a proxy's key files matches a site's "
-    "certificate, and the site presents an untrusted one or one for another name instead. "
+    "certificate or that file is missing, and the site presents an untrusted one or one for another name instead. "
     "Otherwise a running instance reports a warning.",
     unit="",
     permission="read access to the proxy's key files",

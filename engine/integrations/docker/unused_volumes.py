@@ -1,12 +1,11 @@
 """Finds a container that has created its data anew, because its volume is mounted at another path."""
 
-import os
 import re
 from collections.abc import Iterable
-from contextlib import suppress
 from itertools import islice
 from pathlib import PurePosixPath
 
+from engine.host import files
 from engine.host.processes import arguments_of, path_in_root, proc_link
 from engine.topology.proxy.container_records import ContainerMount, ContainerRecord, UnusedVolume
 
@@ -53,8 +52,10 @@ def _is_kept(mount: ContainerMount) -> bool:
 
 def _entries(pid: int, directory: str) -> dict[str, float]:
     """Return when each entry of a container's directory was last written."""
-    with suppress(OSError, ValueError), os.scandir(path_in_root(pid, directory)) as found:
-        return {
-            it.name: it.stat(follow_symlinks=False).st_mtime for it in islice(found, MAX_ENTRIES)
-        }
-    return {}
+    if not (path := path_in_root(pid, directory)):
+        return {}
+    return {
+        name: status.st_mtime
+        for name in files.names(path, MAX_ENTRIES)
+        if (status := files.status_or_none(f"{path}/{name}", follow=False))
+    }
