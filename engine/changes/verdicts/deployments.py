@@ -274,6 +274,15 @@ class ServiceMeter(msgspec.Struct):
                 0, newest.restarts - sum(at_ms >= started_ms for at_ms, _ in self.exits)
             )
         earlier = {at_ms for at_ms, _ in self.exits if 0 < started_ms - at_ms < RESTARTS_BEFORE_MS}
+        crashes = (
+            earlier
+            - {  # The processes that a deployment or an undo has replaced did not crash.
+                at_ms
+                for at_ms, first_ms in self.exits
+                for it in self.deployments
+                if first_ms < it.started_ms <= at_ms <= it.settled_ms
+            }
+        )
         was_down = bool(down_ms) and down_ms < started_ms <= up_ms
         deployment = Deployment(
             members=[member],
@@ -283,7 +292,7 @@ class ServiceMeter(msgspec.Struct):
             until_ms=now_ms,
             memory_before=self._memory_before(),
             restarts_before=len(earlier),
-            was_down=was_down or sum(started_ms - it < OWN_RESTART_MS for it in earlier) >= 3,
+            was_down=was_down or sum(started_ms - it < OWN_RESTART_MS for it in crashes) >= 3,
         )
         self.deployments = [*self.deployments, deployment][-MAX_DEPLOYMENTS:]
 
