@@ -191,7 +191,7 @@ def unused_volume(service: WalkedService) -> Cause | None:
         return None
     mount, directory = record.unused_volume
     target = record.located(mount.target, f"volumes/{mount.target}")
-    text = f"{record.name} has created its files anew in {directory}, while its volume {mount.volume} is mounted at {target}."
+    text = f"{record.name} has recreated its files in {directory}, while its volume {mount.volume} is mounted at {target}."
     subject, command = CheckedObject("volume", mount.volume), shlex.join(("ls", "-l", mount.source))
     cause = Cause(
         service.is_store,

@@ -117,7 +117,7 @@ class ContainerTests:
                 )
 
     def test_volumes(self, service: WalkedService) -> Cause | None:
-        """Return the volume beside which a container has created its data anew."""
+        """Return the volume beside which a container has recreated its data."""
         if cause := unused_volume(service):
             self._inquiry.steps.append(
                 Step(f"{service.name} does not use its volume", StepResult.FAILED)

@@ -54,7 +54,7 @@ SPECIFIC_CLAIMS: dict[str, set[str]] = {
     r"rejects the login|wrong password": {"password", "value"},
     r"runs as|permission": {"user", "owner", "mode", "mount"},
     r"is read-only": {"read-only", "mount"},
-    r"anew": {"mount", "value"},
+    r"recreated its files": {"mount", "value"},
 }
 """The only actions, or changed parts of a setting, for which each claim can be true."""
 _NEVER_GENERATED = (

@@ -1,4 +1,4 @@
-"""Finds a container that has created its data anew, because its volume is mounted at another path."""
+"""Finds a container that has recreated its data, because its volume is mounted at another path."""
 
 import re
 from collections.abc import Iterable

@@ -43,7 +43,7 @@ class ContainerMount(NamedTuple):
 
 
 class UnusedVolume(NamedTuple):
-    """A volume whose files a container has created anew in another directory."""
+    """A volume whose files a container has recreated in another directory."""
 
     mount: ContainerMount
     directory: str

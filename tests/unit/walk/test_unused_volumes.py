@@ -1,4 +1,4 @@
-"""A volume is unused if its files have been created anew outside any volume."""
+"""A volume is unused if its files have been recreated outside any volume."""
 
 import os
 
