@@ -24,7 +24,7 @@ MAX_EXCERPT_LINES = 6
 MAX_EXCERPT_LINE_CHARS = 120
 SAME_EDIT_MS = 10_000
 """The services that share a file or a release see its change within this time."""
-SAME_DEPLOYMENT_MS = 120_000
+SAME_PROJECT_DEPLOYMENT_MS = 120_000
 """Compose recreates the services of a project one after another, within this time."""
 MAX_REMINDERS = 4
 SOURCE_REMINDER = "Correct the files that the service is deployed from, or the change comes back."
@@ -293,7 +293,7 @@ def _is_same_project_edit(change: ShownChange, other: ShownChange) -> bool:
         and change.kind == other.kind == ChangeKind.ENVIRONMENT
         and change.service != other.service
         and not change.is_undo
-        and abs(change.at_ms - other.at_ms) <= SAME_DEPLOYMENT_MS
+        and abs(change.at_ms - other.at_ms) <= SAME_PROJECT_DEPLOYMENT_MS
     )
 
 

@@ -11,7 +11,7 @@ from engine.core.lifecycle import ContainerHealth
 from engine.topology.proxy.model import Address
 
 HOST_NETWORK = "host"
-NEW_S = 3_600
+NEW_CONTAINER_S = 3_600
 
 
 class ContainerState(StrEnum):
@@ -124,7 +124,7 @@ class ContainerRecord(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_new_at(self, now_s: float) -> bool:
         """Check whether it was created within the last hour."""
-        return now_s - self.created_s < NEW_S
+        return now_s - self.created_s < NEW_CONTAINER_S
 
     def entries(self, key: str) -> list[str]:
         """Return the names below a key of its definition, such as ``environment``."""
