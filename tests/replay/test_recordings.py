@@ -25,9 +25,10 @@ RECORDINGS = find_recordings([RECORDINGS_DIR])
 MAX_TOTAL_BYTES = 20_000_000
 """The size that docs/how-to/replay.md states."""
 # On a fleet's own hosts, the product keeps its state in the home directory of root.
-# deploy and nodered are users of the fleets.
+# deploy and nodered are users of the fleets. /proc/PID/root is a container's file system.
 MACHINE_PATH = re.compile(
-    rb"/(?:root(?!/\.local/state)|home(?!/(?:deploy|nodered)\b)|work|Users)/[\w.]|/runs/\d{8}-|/\.venv/"
+    rb"/(?:(?<!\d/)root(?!/\.local/state)|home(?!/(?:deploy|nodered)\b)|work|Users)/[\w.]"
+    rb"|/runs/\d{8}-|/\.venv/"
 )
 
 
