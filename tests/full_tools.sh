@@ -40,12 +40,14 @@ if [ -n "$conda" ]; then
   docker compose version >/dev/null 2>&1 || install -D -t /usr/local/lib/docker/cli-plugins "$prefix/bin/docker-compose"
 fi
 
-# Postfix is only unpacked, because its package would make this machine a mail server.
-if [ ! -d "$prefix/postfix" ] && command -v apt-get >/dev/null; then
-  echo "unpacking postfix"
-  mkdir -p "$prefix"
-  (cd "$prefix" && apt-get download -qq postfix && dpkg -x postfix_*.deb postfix && rm postfix_*.deb)
-fi
+# These are only unpacked, because their packages would make this machine deliver mail and run jobs.
+for name in postfix cron; do
+  if [ ! -d "$prefix/$name" ] && command -v apt-get >/dev/null; then
+    echo "unpacking $name"
+    mkdir -p "$prefix"
+    (cd "$prefix" && apt-get download -qq $name && dpkg -x ${name}_*.deb $name && rm ${name}_*.deb)
+  fi
+done
 
 pm2_version=7.0.4
 if ! grep -qs "\"version\": \"$pm2_version\"" "$prefix/lib/node_modules/pm2/package.json"; then

@@ -18,7 +18,7 @@ from engine.checks.reachability import PathProbe
 from engine.checks.store_roles import StoreRole
 from engine.checks.traffic_readings import FailedRequests, ProxyServer, ServiceSockets
 from engine.core.limitation import Limitation
-from engine.topology.health import ExternalHealth, SiteHealth
+from engine.topology.health import ExternalHealth, SiteHealth, WorkHealth
 from engine.topology.model import SystemMap
 from engine.topology.peers import Peers
 
@@ -131,6 +131,7 @@ class CollectorResult(msgspec.Struct, frozen=True):
     empty_reason: str = ""
     """Why there was nothing to check, in a few words."""
     delayed: tuple[DelayedTraffic, ...] = ()
+    work: tuple[WorkHealth, ...] = ()
 
 
 class Collector(ABC):
@@ -160,6 +161,8 @@ class Collector(ABC):
     """A run that takes longer is reported as unavailable until it returns."""
     runs_first: bool = False
     """Whether the other collectors wait for this one's first result."""
+    runs_last: bool = False
+    """Whether a single run of all collectors gives this one the results of the others."""
     is_expensive: bool = False
     """Whether a scheduled run has the services' priority instead of the monitor's raised one."""
     is_of_cloud: bool = False

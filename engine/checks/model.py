@@ -14,13 +14,15 @@ from engine.checks.traffic_readings import FailedRequests, ProxyServer, ServiceS
 from engine.core.legacy_text import limitation_in
 from engine.core.limitation import Limitation
 from engine.core.types import FaultKind
-from engine.topology.health import ExternalHealth, SiteHealth
+from engine.topology.health import ExternalHealth, SiteHealth, WorkHealth
 from engine.topology.model import SystemMap
 
 MAX_FINDINGS = 128
 """Maximum number of findings in one machine's report. The least severe ones are dropped."""
 MAX_ROUTES = 32
 """Maximum number of routes in one machine's report."""
+MAX_WORK = 500
+"""Maximum number of workers, queues and jobs from one collector or one node."""
 MAX_HOPS = 10
 """Maximum number of a walk's lines in one finding. The first and the last ones are kept."""
 MAX_MEASUREMENTS = 32
@@ -336,6 +338,7 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """This machine's probes of the other machines."""
     servers: tuple[ProxyServer, ...] = ()
     delayed: tuple[DelayedTraffic, ...] = ()
+    work: tuple[WorkHealth, ...] = ()
 
     def has_cleared(
         self, check: str, service: str, is_subject: Callable[[str], bool] = bool

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from enum import IntEnum
 
 from msgspec import to_builtins
+from msgspec.structs import asdict
 
 from engine.checks.coverage import coverage_of
 from engine.checks.model import CheckFinding, CheckReport, CollectorStatus, FindingSeverity
@@ -11,7 +12,7 @@ from engine.checks.registry import CHECKS
 from engine.checks.wording import counted
 from engine.topology.health import Availability, SiteHealth
 
-_MAX_SITES_NAMED = 3
+_MAX_SITES_NAMED, _MAX_WORK_NAMED = 3, 8
 _INDENT = " " * 10
 
 
@@ -46,11 +47,18 @@ def report_lines(report: CheckReport, *, verbose: bool) -> Iterator[str]:
         yield f"Not supported here: {it.name}: {it.error.rstrip('.')}."
     coverage = coverage_of(report)
     unknown = [f"{it.name} ({it.detail})" for it in _unknown_sites(report)]
+    work = [
+        it.name for it in report.work if it.state is Availability.UNKNOWN and not it.is_packaged
+    ]
     more = len(unknown) - _MAX_SITES_NAMED
     for title, names in (
         ("Checked", coverage.complete),
         ("Checked in part", coverage.partial),
         ("Neither up nor down", unknown[:_MAX_SITES_NAMED] + [f"and {more} more"] * (more > 0)),
+        (
+            "Jobs and workers without a known result",
+            work[:_MAX_WORK_NAMED] + ["and more"] * bool(work[_MAX_WORK_NAMED:]),
+        ),
         ("Not checked", [f"{name} ({reason})" for name, reason in coverage.empty.items()]),
     ):
         yield from [f"{title}: {', '.join(names)}."] * bool(names)
@@ -96,6 +104,7 @@ def report_data(report: CheckReport, services: Sequence[str]) -> dict[str, objec
             {"name": it.name, "service": it.service, "checks": it.checks, "reason": it.error}
             for it in _unsupported(report)
         ],
+        "work": [asdict(it) for it in report.work],
         "checked": coverage.complete,
         "partly_checked": coverage.partial,
         "unknown_sites": [{"name": it.name, "reason": it.detail} for it in _unknown_sites(report)],

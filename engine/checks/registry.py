@@ -11,6 +11,7 @@ from engine.checks.plugins.findings import CHECKS as PLUGIN_CHECKS
 from engine.checks.sites.catalogue import CHECKS as SITE_CHECKS
 from engine.checks.synthetic.catalogue import CHECKS as SYNTHETIC_CHECKS
 from engine.checks.traffic.catalogue import CHECKS as TRAFFIC_CHECKS
+from engine.checks.work import CHECKS as WORK_CHECKS
 from engine.core.integrations import Role
 
 _GROUPS: Mapping[str, tuple[Check, ...]] = {
@@ -20,6 +21,7 @@ _GROUPS: Mapping[str, tuple[Check, ...]] = {
     "Host and containers": HOST_CHECKS,
     "Other hosts and the network": NETWORK_CHECKS,
     "Data stores": DATASTORE_CHECKS,
+    "Background work": WORK_CHECKS,
     "Cloud resources": checks_of(Role.PLATFORM),
     "Other servers": checks_of(Role.PROXY, Role.SERVER),
     "Your own checks": PLUGIN_CHECKS,

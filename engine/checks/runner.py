@@ -142,8 +142,8 @@ class CheckScheduler:
         """Run all collectors once, at the same time and in full detail, and return their results."""
         try:
             collectors = await self._add_collectors(self._current_services())
-            for is_first in (True, False):
-                group = (it for it in collectors if it.runs_first is is_first)
+            for turn in (-1, 0, 1):
+                group = (it for it in collectors if it.runs_last - it.runs_first == turn)
                 await asyncio.gather(*map(self._collect_once, group))
         finally:
             self._close()

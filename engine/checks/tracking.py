@@ -11,6 +11,7 @@ from engine.checks.model import (
     MAX_FINDINGS,
     MAX_ROUTES,
     MAX_TEXT_CHARS,
+    MAX_WORK,
     CheckedObject,
     CheckFinding,
     CheckReport,
@@ -29,7 +30,7 @@ from engine.checks.traffic.saturation import SATURATION
 from engine.checks.traffic_readings import MAX_READINGS, FailedRequests, ProxyServer, ServiceSockets
 from engine.core.limitation import Limitation
 from engine.core.redaction import redact_output
-from engine.topology.health import Availability, ExternalHealth, SiteHealth
+from engine.topology.health import Availability, ExternalHealth, SiteHealth, WorkHealth
 from engine.topology.model import SystemMap
 
 MAX_DETAILS = 12
@@ -64,6 +65,7 @@ class _CollectorState:
     paths: tuple[PathProbe, ...] = ()
     servers: tuple[ProxyServer, ...] = ()
     delayed: tuple[DelayedTraffic, ...] = ()
+    work: tuple[WorkHealth, ...] = ()
     cloud_map: SystemMap | None = None
     checked: frozenset[str] = frozenset()
     """The checks that have completed at least one run."""
@@ -117,6 +119,10 @@ class ReportBuilder:
         )
         state.walked_ms, state.paths = result.walked_ms, result.paths
         state.servers = result.servers[:MAX_READINGS]
+        state.work = tuple(
+            replace(it, name=_limited_line(it.name), detail=self._text(it.detail))
+            for it in result.work[:MAX_WORK]
+        )
         state.traffic = result.traffic[:MAX_TOTALS]
         state.routes, state.usage = result.routes[:MAX_ROUTES], result.usage
         state.role = result.role or state.role
@@ -189,6 +195,18 @@ class ReportBuilder:
             externals=tuple(external for it in working for external in it.externals),
             walked_ms=next((it.walked_ms for it in working if it.walked_ms is not None), None),
             paths=tuple(path for it in working for path in it.paths),
+            work=tuple(
+                replace(
+                    each,
+                    state=Availability.UNKNOWN,
+                    detail=f"not checked: {it.status.problem}",
+                    backlog=None,
+                )
+                if it.status.error
+                else each
+                for it in self._states.values()
+                for each in it.work
+            ),
         )
 
     def _whole_map(self) -> SystemMap | None:

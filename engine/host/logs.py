@@ -17,9 +17,20 @@ def is_descriptor(path: str) -> bool:
     return _DESCRIPTOR.fullmatch(path) is not None
 
 
-@reading("log.part")
+def _log_key(
+    path: str, limit: int, start: int | None = None, identity: object = None, **_: bool
+) -> object:
+    return [path, limit, start, identity]
+
+
+@reading("log.part", key=_log_key)
 def read_log(
-    path: str, limit: int, start: int | None = None, identity: tuple[int, int] | None = None
+    path: str,
+    limit: int,
+    start: int | None = None,
+    identity: tuple[int, int] | None = None,
+    *,
+    keeps_access_time: bool = False,
 ) -> bytes:
     """Return up to ``limit`` bytes from the offset ``start``, by default the last ones.
 
@@ -39,7 +50,7 @@ def read_log(
             raise PermissionError(errno.EACCES, "it is no regular file, or an unsafe link")
         if identity not in (None, (status.st_dev, status.st_ino)):
             raise OSError(errno.ESTALE, "it was replaced")
-        with open(held, "rb") as file:
+        with open(os.open(held, os.O_RDONLY | os.O_NOATIME * keeps_access_time), "rb") as file:
             offset = max(0, status.st_size - limit) if start is None else start
             return os.pread(file.fileno(), limit, offset)
     finally:

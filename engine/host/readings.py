@@ -18,6 +18,10 @@ F = TypeVar("F", bound=Callable[..., Any])
 _UNKEYED = frozenset({"self", "timeout_s", "deadline", "deadline_s"})
 
 
+class NotRecordedError(OSError):
+    """A recording is older than the optional reading that was asked."""
+
+
 class Reading(NamedTuple):
     """The declaration of one kind of question."""
 
@@ -26,6 +30,7 @@ class Reading(NamedTuple):
     function: Callable[..., Any]
     key: Callable[..., object] | None
     classes: tuple[type, ...]
+    is_optional: bool = False
 
     def question(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> "Question":
         """Return the question that a call with these arguments asks."""
@@ -207,7 +212,11 @@ def unrecorded() -> Generator[None]:
 
 
 def reading(
-    name: str, *, key: Callable[..., object] | None = None, classes: tuple[type, ...] = ()
+    name: str,
+    *,
+    key: Callable[..., object] | None = None,
+    classes: tuple[type, ...] = (),
+    is_optional: bool = False,
 ) -> Callable[[F], F]:
     """Declare a function or a coroutine function as a reading.
 
@@ -219,10 +228,12 @@ def reading(
         key: Takes the function's arguments, and returns those on which the answer depends, without
             times and passwords. By default these are all but ``self`` and the time limits.
         classes: The function's own exceptions, and result types that its annotation does not name.
+        is_optional: Whether earlier releases lacked it. A replay of their recordings raises
+            ``NotRecordedError``, which the caller must handle.
     """
 
     def declare(function: F) -> F:
-        READINGS[name] = declared = Reading(name, function, key, classes)
+        READINGS[name] = declared = Reading(name, function, key, classes, is_optional)
         wrap = _dispatched_async if inspect.iscoroutinefunction(function) else _dispatched
         return cast(F, wraps(function)(wrap(declared, function)))
 

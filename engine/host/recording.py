@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from engine.host.guard import install_guard
-from engine.host.readings import Answer, Instant, Question, current_strand, using
+from engine.host.readings import Answer, Instant, NotRecordedError, Question, current_strand, using
 from engine.host.values import (
     classes_of,
     error_from_json,
@@ -117,6 +117,7 @@ class ReplayingHost(_VirtualTime):
         """Index ``recording``. ``redact`` is what was applied to the subjects of its questions."""
         super().__init__(recording.start)
         self._redact = redact
+        self._readings = {it.reading for it in recording.answers}
         self._asked = Counter[tuple[str, str]]()
         self._answers: dict[str, dict[str, list[StoredAnswer]]] = {}
         for it in recording.answers:
@@ -126,6 +127,8 @@ class ReplayingHost(_VirtualTime):
     def recall(self, question: Question) -> Answer:
         """Return the recorded answer, and advance the caller's clocks to its time."""
         name, strand = question.reading.name, current_strand().name
+        if question.reading.is_optional and name not in self._readings:
+            return Answer(error=NotRecordedError(*missing_answer().args))
         subject = to_json(question.subject)
         if (key := _key(name, subject)) not in self._answers:
             key = _key(name, self._redact(subject))

@@ -31,12 +31,18 @@ MANAGED_DIRECTORIES = {
 
 def read_unit(name: str) -> dict[str, str]:
     """Return a unit's properties, or none if systemd does not answer. Repeated ones have several lines."""
-    found: dict[str, str] = {}
     with suppress(OSError):
         shown = HOST.run(ProgramTest.SYSTEM_QUERY, ("systemctl", "show", "--", name), TIMEOUT_S)
-        for line in shown.stdout.decode(errors="replace").splitlines():
-            key, _, value = line.partition("=")
-            found[key] = f"{found[key]}\n{value}" if key in found else value
+        return properties_in(shown.stdout.decode(errors="replace"))
+    return {}
+
+
+def properties_in(shown: str) -> dict[str, str]:
+    """Parse the properties of one unit."""
+    found: dict[str, str] = {}
+    for line in shown.splitlines():
+        key, _, value = line.partition("=")
+        found[key] = f"{found[key]}\n{value}" if key in found else value
     return found
 
 

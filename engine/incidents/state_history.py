@@ -342,6 +342,7 @@ def _packed(state: ScreenState) -> bytes:
         map=None,
         sites={},
         externals={},
+        work={},
     )
     return zlib.compress(_encoder.encode(seen), 1)
 

@@ -28,6 +28,7 @@ from engine.checks.sites.catalogue import SITE_CHANGED, SITE_DOWN
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.sites.targets import GREETING_PORTS
 from engine.checks.synthetic.heartbeats import MISSED
+from engine.checks.work import JOB_FAILED
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services, local_platforms
 from engine.config.discovery.spellings import (
@@ -56,6 +57,7 @@ from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import SystemMap
 from engine.walk.model import StepResult, Walk, WalkedService
 from engine.walk.read.managers import failed_managers
+from engine.work.collectors import work_collectors
 
 CRASH_LOOP_RESTARTS, CRASH_LOOP_AGE_MS = 3, 30_000
 """After this many restarts, a process of this age that follows a crash is in a crash loop."""
@@ -128,24 +130,21 @@ async def inspect_machine(
     targets = [with_stored_name(it, renamed, config, credentials_dir) for it in targets]
     services = (*targets, *_unmanaged_servers(targets))
     config = with_discovered_names(config, targets, renamed)
-    scheduler = CheckScheduler(
-        partial(
-            machine_collectors,
-            config=config,
-            credentials_dir=credentials_dir,
-            learned_dir=learned_dir,
-        ),
-        lambda: services,
-        HostClock(),
-        redact_example,
-        config.ignores,
-    )
-    report = await scheduler.run_once()
     by_name = {it.name: it for it in found}
     walked = [
         _walked(it, by_name.get(it.name), states.get(it.name), is_crashing=it.name in crashing)
         for it in services
     ]
+
+    def all_collectors(found: Sequence[ServiceTarget]) -> Iterator[Collector]:
+        yield from machine_collectors(found, config, credentials_dir, learned_dir=learned_dir)
+        if config.host:
+            yield from work_collectors(lambda: walked, lambda: scheduler.report, learned_dir)
+
+    scheduler: CheckScheduler = CheckScheduler(
+        all_collectors, lambda: services, HostClock(), redact_example, config.ignores
+    )
+    report = await scheduler.run_once()
 
     def walk() -> Iterator[Walk]:
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
@@ -167,7 +166,11 @@ async def inspect_machine(
         walks, unfinished = [await _walk_elsewhere(target, fleet, unknown)], []
     else:
         walks = walks if fleet is None else await fleet.continued(walks)
-    failed = list(_failed_services(found, states, crashing))
+    errors = {it.service: it.summary for it in report.findings if it.check == JOB_FAILED.id}
+    failed = [
+        replace(it, summary=errors.get(it.service, it.summary))
+        for it in _failed_services(found, states, crashing)
+    ]
     failed += _walk_findings(walks, (*report.findings, *failed))
     down = (it for it in failed if not config.ignores(it))
     sites = _with_verdicts(report.sites, walks)

@@ -31,6 +31,7 @@ from engine.stream.state import (
     TimelineEntry,
     TrendRow,
     WarningRow,
+    WorkRow,
 )
 
 __all__ = ["COLUMNS", "LISTS", "LIST_COLUMNS", "SINGLES", "TABLES", "Section"]
@@ -68,6 +69,7 @@ class Section(IntEnum):
     MAP = 24
     SITES = 25
     EXTERNALS = 26
+    WORK = 27
 
 
 SINGLES: dict[Section, type[StreamRow]] = {
@@ -95,6 +97,7 @@ TABLES: dict[Section, type[StreamRow]] = {
     Section.MUTE_TARGETS: MuteTargetRow,
     Section.SITES: SiteRow,
     Section.EXTERNALS: ExternalRow,
+    Section.WORK: WorkRow,
 }
 LISTS: dict[Section, type[StreamRow]] = {
     Section.TIMELINE: TimelineEntry,

@@ -618,6 +618,35 @@ class ExternalRow(StreamRow, frozen=True):
     detail: str
 
 
+class WorkRow(StreamRow, frozen=True):
+    """The state of a worker, a queue or a scheduled job. The texts are untrusted."""
+
+    name: str
+    kind: str
+    """``worker``, ``queue`` or ``job``."""
+    health: Health
+    detail: str = ""
+    succeeded_ms: int = 0
+    """The time of the last success or progress, or 0."""
+    backlog: int | None = None
+    next_ms: int = 0
+    schedule: str = ""
+    service: str = ""
+    consumers: tuple[str, ...] = ()
+    is_packaged: bool = False
+    node: str = ""
+
+    @property
+    def key(self) -> str:
+        """The row's key in its table."""
+        return f"{self.kind}:{self.node}:{self.service}:{self.name}"
+
+    @property
+    def label(self) -> str:
+        """The name with its node."""
+        return f"{self.name} on {self.node}" if self.node else self.name
+
+
 class MapLine(msgspec.Struct, frozen=True):
     """One line of the map's tree. The texts are untrusted."""
 
@@ -692,6 +721,7 @@ class ScreenState(msgspec.Struct, frozen=True):
     map: MapRow | None = None
     sites: dict[str, SiteRow] = {}
     externals: dict[str, ExternalRow] = {}
+    work: dict[str, WorkRow] = {}
 
     @property
     def unmuted_warnings(self) -> list[WarningRow]:

@@ -38,6 +38,7 @@ def diff(old: ScreenState, new: ScreenState) -> StateChanges:
     mute_targets, gone_mute_targets = _changed_rows(old.mute_targets, new.mute_targets)
     sites, gone_sites = _changed_rows(old.sites, new.sites)
     externals, gone_externals = _changed_rows(old.externals, new.externals)
+    work, gone_work = _changed_rows(old.work, new.work)
     dropped_entries, entries = list_delta(old.timeline, new.timeline)
     dropped_batches, batches = list_delta(old.ledger, new.ledger)
     return StateChanges(
@@ -84,6 +85,8 @@ def diff(old: ScreenState, new: ScreenState) -> StateChanges:
         gone_sites=gone_sites,
         externals=externals,
         gone_externals=gone_externals,
+        work=work,
+        gone_work=gone_work,
     )
 
 
@@ -116,6 +119,7 @@ def apply(state: ScreenState, changes: StateChanges) -> ScreenState:
         map=_kept(state.map, changes.map),
         sites=_merged(state.sites, changes.sites, changes.gone_sites),
         externals=_merged(state.externals, changes.externals, changes.gone_externals),
+        work=_merged(state.work, changes.work, changes.gone_work),
     )
 
 

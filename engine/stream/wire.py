@@ -46,6 +46,7 @@ from engine.stream.state import (
     TimelineEntry,
     TrendRow,
     WarningRow,
+    WorkRow,
 )
 
 BINARY = "controlroom.v1.bin"
@@ -182,6 +183,8 @@ class StateChanges(msgspec.Struct, frozen=True, omit_defaults=True):
     gone_sites: tuple[str, ...] = ()
     externals: dict[str, ExternalRow] = {}
     gone_externals: tuple[str, ...] = ()
+    work: dict[str, WorkRow] = {}
+    gone_work: tuple[str, ...] = ()
 
     @property
     def only_time(self) -> bool:

@@ -1,4 +1,4 @@
-"""The measured health of the sites and external dependencies on a map. No I/O."""
+"""The measured health of the sites, external dependencies and background work on a map. No I/O."""
 
 from enum import StrEnum
 
@@ -43,3 +43,32 @@ class ExternalHealth(MapPart, frozen=True):
     name: str
     state: Availability = Availability.UNKNOWN
     detail: str = ""
+
+
+class WorkKind(StrEnum):
+    """The kinds of background work."""
+
+    WORKER = "worker"
+    QUEUE = "queue"
+    JOB = "job"
+
+
+class WorkHealth(MapPart, frozen=True):
+    """The state of a worker, a queue or a scheduled job. A time of 0 is not known."""
+
+    name: str
+    kind: WorkKind
+    state: Availability = Availability.UNKNOWN
+    detail: str = ""
+    """The last result or the problem, or why progress is not checked."""
+    service: str = ""
+    """The service that does the work or stores the queue, if it is monitored."""
+    succeeded_ms: int = 0
+    """When a job last succeeded, a worker last made progress, or a queue last moved."""
+    next_ms: int = 0
+    schedule: str = ""
+    backlog: int | None = None
+    consumers: tuple[str, ...] = ()
+    """The services that take jobs from a queue."""
+    is_packaged: bool = False
+    """Whether the job came with a package. Its problems notify nobody."""

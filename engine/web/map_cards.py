@@ -1,9 +1,9 @@
-"""The overview's cards of the sites and of the map. No I/O."""
+"""The overview's cards of the sites, the background work and the map. No I/O."""
 
 from collections.abc import Sequence
 
 from engine.stream.service_names import line_texts
-from engine.stream.state import Health, MapLine, ScreenState, SiteRow
+from engine.stream.state import Health, MapLine, ScreenState, SiteRow, WorkRow
 from engine.stream.system_map import (
     STATE_WORDS,
     line_status,
@@ -13,6 +13,7 @@ from engine.stream.system_map import (
     state_counts,
     trees_in_order,
 )
+from engine.stream.work import WORK_FIGURES, WORK_WORDS, work_figures, work_in_order, work_note
 from engine.web.layout import (
     NOT_MEASURED,
     card,
@@ -35,6 +36,14 @@ def sites_card(state: ScreenState) -> str:
     rows = [_site(state, it) for it in sites]
     label = f"More sites: {state_counts(it.health for it in sites[count:])}"
     return card("Sites", _folded(rows, count, "sites", label))
+
+
+def work_card(state: ScreenState) -> str:
+    """Render the workers, queues and jobs, failing ones first, or nothing if there are none."""
+    rows = [_work(it, state.at_ms) for it in work_in_order(state)]
+    return card(
+        "Background work", _folded(rows, MAX_UNFOLDED, "sites", f"{len(rows) - MAX_UNFOLDED} more")
+    )
 
 
 def map_card(state: ScreenState) -> str:
@@ -60,6 +69,16 @@ def _site(state: ScreenState, site: SiteRow) -> str:
             f"<p>{text(it or NOT_MEASURED)} <small>{label}</small></p>" for it, label in figures
         )
         + (note and f"<small>{note}</small>")
+    )
+
+
+def _work(row: WorkRow, now_ms: int) -> str:
+    figures = zip(work_figures(row, now_ms), WORK_FIGURES, strict=True)
+    note = " · ".join(filter(None, (row.kind, row.schedule, work_note(row))))
+    return (
+        f"<div><b>{text(row.label)}</b>{health_badge(row.health, WORK_WORDS[row.health])}</div>"
+        + "".join(f"<p>{it and f'{text(it)} <small>{label}</small>'}</p>" for it, label in figures)
+        + f"<small>{text(note)}</small>"
     )
 
 

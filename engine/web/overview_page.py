@@ -17,6 +17,7 @@ from engine.stream.state import (
     ServiceRow,
 )
 from engine.stream.system_map import state_counts
+from engine.stream.work import work_counts
 from engine.summary.formatting import capitalize_first
 from engine.web.chart import (
     error_series,
@@ -43,7 +44,7 @@ from engine.web.layout import (
     text,
     timed,
 )
-from engine.web.map_cards import map_card, sites_card
+from engine.web.map_cards import map_card, sites_card, work_card
 
 MAX_CHARTED_SERVICES = 40
 """The number of services with sparklines. The others get one line each, which keeps the page small."""
@@ -63,6 +64,8 @@ def overview_page(
     facts = [f"{healthy} of {len(services)} services healthy"]
     if state.sites:
         facts.insert(0, f"Sites: {state_counts(it.health for it in state.sites.values())}")
+    if work := work_counts(state):
+        facts.append(f"Background work: {work}")
     if state.agents:
         agents = sum(it.health is Health.OK for it in state.agents.values())
         facts.append(f"{agents} of {len(state.agents)} agents healthy")
@@ -87,6 +90,7 @@ def overview_page(
         + "".join(paragraph(it, "banner warn") for it in notices),
         "incidents": "".join(incident_card(it, state, zone) for it in incidents),
         "primary": sites_card(state)
+        + work_card(state)
         + card(
             "Services",
             items(charted, "rows services") + table(("Other services", "Health"), others),

@@ -14,6 +14,7 @@ OBSERVERS = (
     "checks/",
     "topology/",
     "walk/",
+    "work/",
     "changes/",
     "config/discovery/",
     "platforms/",

@@ -55,6 +55,7 @@ from engine.stream.state import (
     TimelineEntry,
     TrendRow,
     WarningRow,
+    WorkRow,
 )
 from engine.stream.state_delta import OutOfOrder, apply, apply_delta, diff, list_delta
 from engine.stream.wire import (
@@ -189,6 +190,7 @@ states = st.builds(
             backends=st.lists(names, max_size=2).map(tuple),
         )
     ),
+    work=_tables(st.builds(WorkRow, names, names, st.sampled_from(Health))),
     externals=_tables(st.builds(ExternalRow, names, st.sampled_from(Health), names)),
     gaps=_tables(st.builds(GapRow, *[names] * 4)),
     beside=_tables(
@@ -284,7 +286,7 @@ FIRST_WIDTHS = {
     "gaps": 4,
     "mutes": 9,
     "mute_targets": 5,
-    "map": 4, "sites": 14, "externals": 3,
+    "map": 4, "sites": 14, "externals": 3, "work": 12,
 }  # fmt: skip
 
 

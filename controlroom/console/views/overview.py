@@ -9,14 +9,17 @@ from textual.containers import Horizontal, Vertical
 from controlroom.console.draw import overview, system_map
 from controlroom.console.draw.heights import share_height
 from controlroom.console.draw.text import note_line
+from controlroom.console.draw.work import work_lines
 from controlroom.console.panel import Panel
 from controlroom.console.view import View, ViewContext
 from engine.stream.state import ScreenState
 from engine.stream.system_map import state_counts
+from engine.stream.work import work_counts
 
 TWO_COLUMNS_WIDTH = 120
 MAP_BESIDE_WIDTH = 150
 MAX_INCIDENT_LINES = 4
+MIN_WORK_ROOM = 8
 _INSET = 2
 _TITLES = {
     "warnings": "warnings",
@@ -52,6 +55,8 @@ class OverviewView(View):
         self._map = Panel(id="map", title="map", filterable=True)
         self._sites.set_height(0)
         self._map.set_height(0)
+        self._work = Panel(id="work", filterable=True)
+        self._work.set_height(0)
         self._has_sites = self._is_map_enlarged = False
         self._focus_next: Panel | None = None
         """The panel that takes the focus once it is displayed."""
@@ -66,6 +71,7 @@ class OverviewView(View):
         """Lay out the incidents, the sites, the services and the smaller panels below them."""
         yield self._incidents
         yield Horizontal(self._sites, self._map, id="beside")
+        yield self._work
         yield self._services
         yield Horizontal(*self._columns, id="below")
 
@@ -94,6 +100,7 @@ class OverviewView(View):
             self._incidents.select(key)
         self._marked = key
         top += self._paint_sites(state, height - top)
+        top += self._paint_work(state, height - top)
         below = self._paint_below(state, height - top)
 
         services = self._services
@@ -128,6 +135,16 @@ class OverviewView(View):
         self._map.set_height(height if tree else 0)
         self._map.show(tree)
         return height if self._has_sites else 0
+
+    def _paint_work(self, state: ScreenState, room: int) -> int:
+        """Fill the table of background work, and return the height that it takes."""
+        head, lines = work_lines(state, self.size.width - _INSET)
+        height = min(len(lines) + 2, 2 * room // 5) if lines and room >= MIN_WORK_ROOM else 0
+        self._work.set_height(height)
+        if height:
+            self._work.set_title(f"background work  {work_counts(state)}")
+            self._work.show(lines, head)
+        return height
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         """Hide the map's key in a fleet without sites."""
@@ -174,6 +191,10 @@ class OverviewView(View):
         if view := _OPENS.get(message.panel.id or ""):
             message.stop()
             self.open_view(view, message.panel.chosen)
+        elif message.panel is self._work:
+            message.stop()
+            if (row := self.context.store.shown.work.get(message.panel.chosen)) and row.service:
+                self.open_view("service", row.service)
         elif message.panel in (self._sites, self._map):
             message.stop()
             state, key = self.context.store.shown, message.panel.chosen

@@ -9,7 +9,7 @@ from engine.stream.incident_status import duration_label, state_label
 from engine.stream.labels import status_label
 from engine.stream.mutes import describe_mute, labelled_mute
 from engine.stream.service_names import line_texts
-from engine.stream.state import Health, IncidentRow, MapLine, MapRow, ScreenState
+from engine.stream.state import Health, IncidentRow, MapLine, MapRow, ScreenState, WorkRow
 from engine.stream.system_map import (
     SERVICE_WORDS,
     MapStatus,
@@ -19,6 +19,14 @@ from engine.stream.system_map import (
     sites_in_order,
     state_counts,
     status_of,
+)
+from engine.stream.work import (
+    WORK_FIGURES,
+    WORK_WORDS,
+    work_counts,
+    work_figures,
+    work_in_order,
+    work_note,
 )
 from engine.topology.tree import line_text
 
@@ -57,6 +65,7 @@ def status_lines(state: ScreenState) -> Iterator[str]:
     counts = {
         "Sites": state_counts(it.health for it in state.sites.values()),
         "Services": state_counts((it.health for it in state.services.values()), SERVICE_WORDS),
+        "Background work": work_counts(state),
         "Open incidents": str(len(incidents)),
         "Warnings": len(state.unmuted_warnings),
         "Muted or known": len(state.mutes),
@@ -72,6 +81,7 @@ def status_lines(state: ScreenState) -> Iterator[str]:
         name, detail = line_texts(state, line)
         yield line.branch + line_text(name, _state_text(state, line), detail)
     sections = {
+        "background work": [_work_line(it, state.at_ms) for it in work_in_order(state)],
         "mutes and known problems": [
             f"{labelled_mute(it, state).statement} ({describe_mute(it)})"
             for it in state.mutes.values()
@@ -117,6 +127,11 @@ def status_object(state: ScreenState, error: str = "") -> dict[str, object]:
             for name, it in sorted(state.services.items())
         ],
         "externals": [entry("external", it) for it in sorted(state.externals)],
+        "work": [
+            {key: getattr(it, key) for key in it.__struct_fields__ if key != "health"}
+            | {"state": WORK_WORDS[it.health]}
+            for _, it in sorted(state.work.items())
+        ],
         "tree": [
             {"depth": it.depth, "kind": it.kind, "name": it.name, "detail": it.detail}
             for it in system_map.lines
@@ -162,6 +177,15 @@ def _state_text(state: ScreenState, line: MapLine) -> str:
         latency, availability, traffic = site_figures(site)
         parts += [latency, availability and f"{availability} available", traffic]
     return ", ".join(filter(None, parts))
+
+
+def _work_line(row: WorkRow, now_ms: int) -> str:
+    figures = zip(WORK_FIGURES, work_figures(row, now_ms), strict=True)
+    status = (
+        f"{_SYMBOLS[row.health]} {WORK_WORDS[row.health]}",
+        *(f"{name} {it}" for name, it in figures if it),
+    )
+    return line_text(f"{row.kind} {row.label}", ", ".join(status), work_note(row))
 
 
 def _incidents(state: ScreenState) -> list[IncidentRow]:

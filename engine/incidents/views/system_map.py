@@ -11,6 +11,7 @@ from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.sites.history import KNOWN_PROBLEM_INTERVAL_MS, MAX_GAP_MS
 from engine.checks.store_roles import Role
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.incidents.views.work import work_rows
 from engine.stream.findings import FindingsByIncident
 from engine.stream.service_status import with_service_status
 from engine.stream.state import (
@@ -22,6 +23,7 @@ from engine.stream.state import (
     ScreenState,
     ServiceRow,
     SiteRow,
+    WorkRow,
 )
 from engine.stream.system_map import STATE_WORDS
 from engine.summary.findings import failing_sites
@@ -58,6 +60,7 @@ class MapView:
         """The node and name of each site that is not behind another machine's site."""
         self._sites: dict[str, SiteRow] = {}
         self._externals: dict[str, ExternalRow] = {}
+        self._work: dict[str, WorkRow] = {}
 
     def in_state(
         self,
@@ -79,6 +82,9 @@ class MapView:
             current = self._current(known, state.at_ms)
             self._update_map(manifest, known)
             self._update_health(current, _incidents_by_site(state, findings))
+            rows = sorted(work_rows(known, current), key=lambda it: it.is_packaged)
+            if (work := {it.key: it for it in rows[:MAX_ROWS]}) != self._work:
+                self._work = work
             stale = tuple(_why_stale(["", *nodes] if has_checks else nodes, known, current))
             if stale != self._map.stale:
                 self._map = replace(self._map, stale=stale)
@@ -89,6 +95,7 @@ class MapView:
                 map=self._map,
                 sites=self._sites,
                 externals=self._externals,
+                work=self._work,
                 services=services,
             )
         )

@@ -12,6 +12,7 @@ from engine.host.units import commands, read_unit, unit_user
 from engine.host.users import User
 from engine.integrations.systemd import walk_starts
 from engine.integrations.systemd.logs import recent_journal_line
+from engine.integrations.systemd.unit_files import file_names
 from engine.integrations.systemd.walk_journal import JournalLine, read_journal
 from engine.platforms.accounts import account_of
 from engine.walk.errors import decisive_error
@@ -106,6 +107,16 @@ class SystemdWalk(WalkPlatform):
             self._since[since_s] = self._journal([f"--since=@{since_s:.6f}"], MAX_JOURNAL_LINES)
         unit = service.unit or f"user/{service.user_unit}"
         return [OutputLine(it.at_s, it.text) for it in self._since[since_s] if it.unit == unit]
+
+    def own_output(self, service: WalkedService, since_s: float) -> Sequence[OutputLine]:
+        own = (
+            f"_SYSTEMD_UNIT={file_names(service.unit)[0]}"
+            if service.unit
+            else f"_SYSTEMD_USER_UNIT={service.user_unit}"
+        )
+        # Without --reverse, some versions print the first lines after --since.
+        lines = self._journal([own, f"--since=@{since_s:.6f}", "--reverse"])
+        return sorted((OutputLine(it.at_s, it.text) for it in lines), key=lambda it: it.at_s)
 
     def run_id(self, service: WalkedService) -> str:
         return self._unit(service).get("InvocationID", "")

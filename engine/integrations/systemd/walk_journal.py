@@ -1,4 +1,4 @@
-"""Reads the end of the journal for a walk."""
+"""Reads the end of the journal for walks and scheduled jobs."""
 
 import errno
 import re
@@ -21,15 +21,38 @@ class JournalLine(NamedTuple):
     text: str
 
 
+class JournalEntry(NamedTuple):
+    """One message in the journal."""
+
+    at_s: float
+    text: str
+    fields: dict[str, str]
+
+
 def read_journal(matches: Sequence[str], limit: int = MAX_LINES) -> list[JournalLine]:
-    """Return the last lines of the journal that match.
+    """Return the last lines of the journal that match, or raise the error of ``journal_entries``."""
+    found: list[JournalLine] = []
+    for at_s, text, fields in journal_entries(
+        matches, ("_SYSTEMD_UNIT", "_SYSTEMD_USER_UNIT"), limit
+    ):
+        # Any user can give a unit the name of one of the system's.
+        own = fields.get("_SYSTEMD_USER_UNIT")
+        unit = f"user/{own}" if own else str(fields.get("_SYSTEMD_UNIT"))
+        found += (JournalLine(unit, at_s, it) for it in text.splitlines())
+    return found
+
+
+def journal_entries(
+    matches: Sequence[str], names: Sequence[str], limit: int = MAX_LINES
+) -> list[JournalEntry]:
+    """Return the last messages that match, with the fields in ``names``.
 
     Raises:
         OSError: There is no journal, or this user cannot read it.
     """
-    fields = "--output-fields=MESSAGE,_SYSTEMD_UNIT,_SYSTEMD_USER_UNIT"
+    fields = ",".join(("--output-fields=MESSAGE", *names))
     options = ("--no-pager", "--all", "--output=json", fields, f"--lines={limit}")
-    found: list[JournalLine] = []
+    found: list[JournalEntry] = []
     done = query_tool("journalctl", *options, *matches)
     if not done.stdout and (done.returncode or _NO_JOURNAL.search(done.stderr)):
         reason = done.stderr.decode(errors="replace").partition("\n")[0].rstrip(".")
@@ -40,8 +63,7 @@ def read_journal(matches: Sequence[str], limit: int = MAX_LINES) -> list[Journal
             message, at_s = entry.get("MESSAGE") or "", int(entry["__REALTIME_TIMESTAMP"]) / 1e6
             # The journal gives a message with control characters as a list of bytes.
             text = message if isinstance(message, str) else bytes(message).decode(errors="replace")
-            # Any user can give a unit the name of one of the system's.
-            own = entry.get("_SYSTEMD_USER_UNIT")
-            unit = f"user/{own}" if own else str(entry.get("_SYSTEMD_UNIT"))
-            found += (JournalLine(unit, at_s, it) for it in text.splitlines())
+            found.append(
+                JournalEntry(at_s, text, {it: str(entry[it]) for it in names if it in entry})
+            )
     return found

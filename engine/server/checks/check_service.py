@@ -28,6 +28,7 @@ from engine.server.walks.walk_collector import MachineState, WalkCollector
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.builder import known_connections
 from engine.walk.model import WalkedService
+from engine.work.collectors import work_collectors
 
 ProcessLookup = Callable[[str], Sequence[tuple[str, int]]]
 """Returns the container ID, if any, and the main process of each running replica of a service."""
@@ -89,8 +90,16 @@ async def run_checks(
         yield from cloud()
         if checks_machine:
             yield from of_machine(targets)
-        if checks_machine and targets and settings.checks.map and walked is not None:
-            yield WalkCollector(machine_state, settings.checks.site)
+        if checks_machine and walked is not None:
+            yield from (
+                [WalkCollector(machine_state, settings.checks.site)]
+                if targets and settings.checks.map
+                else ()
+            )
+            work = work_collectors(
+                walked, lambda: scheduler.report, paths.actuator / STATE_DIRECTORY
+            )
+            yield from work if settings.checks.host else ()
         if settings.prometheus:
             # aiohttp takes a third of a second to import.
             from engine.server.checks.exporter_checks import exporter_collectors

@@ -11,7 +11,7 @@ from typing import Annotated
 import msgspec
 
 from engine.changes.model import MAX_REPORTED_CHANGES, MAX_UNREADABLE, ChangeReport
-from engine.checks.model import MAX_FINDINGS, MAX_ROUTES, CheckReport
+from engine.checks.model import MAX_FINDINGS, MAX_ROUTES, MAX_WORK, CheckReport
 from engine.checks.reachability import MAX_PROBES
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
@@ -306,6 +306,15 @@ def _checks_of_node(
             system_map=report.system_map and on_node(report.system_map, node, here),
             sites=report.sites[:MAX_SITES],
             externals=report.externals[:MAX_SITES],
+            work=tuple(
+                msgspec.structs.replace(
+                    it,
+                    succeeded_ms=it.succeeded_ms and it.succeeded_ms + shift_ms,
+                    next_ms=it.next_ms and it.next_ms + shift_ms,
+                )
+                for it in report.work[:MAX_WORK]
+                if it.service in own
+            ),
             servers=tuple(it for it in report.servers if it.proxy in here),
             roles=tuple(it for it in report.roles if it.service in here),
             delayed=tuple(it for it in report.delayed if it.service in here),

@@ -19,7 +19,7 @@ from engine.host.processes import proc_path, process_tree
 from engine.walk.log_times import dated
 from engine.walk.model import LogLine, WalkedService
 from engine.walk.read.changes import name_stems
-from engine.walk.read.platforms import MAX_LINES, Platforms
+from engine.walk.read.platforms import MAX_LINES, OutputLine, Platforms
 
 MAX_BYTES, MAX_FILES, MAX_ENTRIES = 64 << 10, 12, 2_000
 RECENT_S = 300
@@ -169,6 +169,16 @@ class ServiceLogs:
                 if (at := status_or_none(path)) and now_s - at.st_mtime < RECENT_S:
                     found += dated(self._lines(path), now_s - at.st_mtime, RECENT_S)
         return self._recent.get(name, [])
+
+    def latest(self, name: str, since_s: float) -> list[OutputLine]:
+        """Return the last lines that one service has logged since a Unix time."""
+        service = self._services[name]
+        found = list(self.platforms.of(service).own_output(service, since_s))
+        for path in self._files(service):
+            if (at := status_or_none(path)) and at.st_mtime > since_s:
+                lines = dated(self._lines(path), 0, at.st_mtime - since_s)
+                found += (OutputLine(at.st_mtime - it.age_s, it.text) for it in lines)
+        return found
 
     def last_start(self, service: WalkedService, invocation: str) -> list[str]:
         """Return the output of a service's last start, and the last lines of its files."""

@@ -77,6 +77,10 @@ class WalkPlatform:
         """Return a service's output since a Unix time, oldest first."""
         return ()
 
+    def own_output(self, service: WalkedService, since_s: float) -> Sequence[OutputLine]:
+        """Return the end of ``output``, even if other services have logged much more since."""
+        return self.output(service, since_s)
+
     def run_id(self, service: WalkedService) -> str:
         """Return the platform's id of a service's last start."""
         return ""

@@ -1,0 +1,62 @@
+"""The checks of scheduled jobs and workers, which ``engine.work`` runs. No I/O."""
+
+from engine.checks.model import Check, CheckRole
+from engine.core.types import FaultKind
+
+_REPEATED = (
+    " It is critical if a job that has worked before is affected twice in a row, or three times if "
+    "it runs more often than every 10 minutes."
+)
+
+
+def _job_check(name: str, title: str, condition: str) -> Check:
+    return Check(
+        id=f"job.{name}",
+        title=title,
+        why="The job's work, such as a backup, is not being done.",
+        condition=condition,
+        unit="runs",
+        permission="root",
+        role=CheckRole.SYMPTOM,
+        fault=FaultKind.FAILED,
+    )
+
+
+JOB_MISSED = _job_check(
+    "missed",
+    "A scheduled job does not start",
+    "The finding is a warning if a start is 30 s late, or the scheduler cannot start the job."
+    + _REPEATED,
+)
+JOB_FAILED = _job_check(
+    "failed",
+    "A scheduled job has failed",
+    "The finding is a warning after a failed exit status or, if none is recorded, output that ends "
+    "with an error. It becomes critical like `job.missed`.",
+)
+JOB_UNFINISHED = _job_check(
+    "unfinished",
+    "A scheduled job does not finish",
+    "The finding is a warning if a run lasts for two periods or six hours, and three times as long "
+    "as earlier runs. It is critical if the run is then blocked for 3 minutes, or idle for 30.",
+)
+JOB_OUTPUT = _job_check(
+    "output",
+    "The output of a scheduled job is missing or too small",
+    "The finding is a warning if a run writes none of its usual files, or a fifth of the usual size. "
+    "With an error, a lock or an empty archive as evidence, it becomes critical like `job.missed`.",
+)
+WORKER_STALLED = Check(
+    id="worker.stalled",
+    title="A worker makes no progress",
+    why="Background work is not done, although the worker's process is running.",
+    condition="The finding is critical if a regular log line is missing for 45 s and four times its "
+    "usual gap, and the worker is blocked, logs errors instead, or has been silent since its server "
+    "restarted. A new kind of pause in a steady rhythm is a warning.",
+    unit="seconds",
+    permission="root",
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.FAILED,
+)
+JOB_CHECKS = (JOB_MISSED, JOB_FAILED, JOB_UNFINISHED, JOB_OUTPUT)
+CHECKS = (*JOB_CHECKS, WORKER_STALLED)

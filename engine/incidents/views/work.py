@@ -1,0 +1,30 @@
+"""Builds the UI rows of workers, queues and scheduled jobs. No I/O."""
+
+from collections.abc import Container, Iterator, Mapping
+
+from engine.checks.model import CheckReport
+from engine.stream.state import Health, WorkRow
+from engine.topology.health import Availability
+
+_HEALTH = {Availability.UP: Health.OK, Availability.DOWN: Health.BROKEN}
+
+
+def work_rows(reports: Mapping[str, CheckReport], current: Container[str]) -> Iterator[WorkRow]:
+    """Yield the rows of all nodes. The state on a node that is not ``current`` is unknown."""
+    for node, report in reports.items():
+        is_current = node in current
+        for it in report.work:
+            yield WorkRow(
+                name=it.name,
+                kind=it.kind.value,
+                health=_HEALTH.get(it.state, Health.UNKNOWN) if is_current else Health.UNKNOWN,
+                detail=it.detail if is_current else "the check results are stale",
+                succeeded_ms=it.succeeded_ms,
+                backlog=it.backlog if is_current else None,
+                next_ms=it.next_ms if is_current else 0,
+                schedule=it.schedule,
+                service=it.service,
+                consumers=it.consumers,
+                is_packaged=it.is_packaged,
+                node=node,
+            )

@@ -1,0 +1,1 @@
+"""Readers of the tables, the log and the mail of cron."""

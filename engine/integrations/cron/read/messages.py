@@ -1,0 +1,84 @@
+"""Reads cron's log, and the output of jobs that went to the journal or to a local mailbox."""
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import datetime
+from email.utils import parsedate_to_datetime
+
+from engine.host import files
+from engine.host.logs import read_log
+from engine.integrations.cron.log import CronMessage, run_key, syslog_messages
+from engine.integrations.systemd.walk_journal import journal_entries
+from engine.work.model import MAX_RUN_LINES
+
+MAX_MESSAGES, MAX_FILE_BYTES = 1_500, 1 << 20
+MAX_MAILBOXES, MAX_MAIL_BYTES = 16, 128 << 10
+_FILES = ("/var/log/cron", "/var/log/cron.log", "/var/log/syslog")
+_TAG = re.compile(
+    r"\b(?:logger|systemd-cat)\b[^|;&]*? (?:-t ?|--(?:tag|identifier)[ =])['\"]?([\w.-]+)"
+)
+_SUBJECT = re.compile(r"(?m)^Subject: Cron <([^@\s]+)@\S+> (.*(?:\n[ \t].*)*)")
+
+
+def read_messages(since_ms: int, now: datetime) -> list[CronMessage]:
+    """Return the daemon's last messages since a time.
+
+    Raises:
+        OSError: Neither the journal nor a file of syslog can be read.
+    """
+    try:
+        matches = (f"--since=@{since_ms // 1_000}",) * bool(since_ms)
+        entries = journal_entries((*matches, "SYSLOG_FACILITY=9"), ("SYSLOG_PID",), MAX_MESSAGES)
+    except OSError:
+        if not (path := next(filter(files.is_file, _FILES), "")):
+            raise
+        text = read_log(path, MAX_FILE_BYTES).decode(errors="replace")
+        return [it for it in syslog_messages(text, now) if it.at_ms >= since_ms]
+    pids = (it.fields.get("SYSLOG_PID", "") for it in entries)
+    return [
+        CronMessage(round(it.at_s * 1_000), int(pid[:7]) if pid.isdecimal() else 0, it.text)
+        for it, pid in zip(entries, pids, strict=True)
+    ]
+
+
+def tagged_lines(command: str, uid: int, since_ms: int) -> list[tuple[int, str]]:
+    """Return the lines that a command has passed to the journal under its own tag, with their times."""
+    with suppress(OSError):
+        if tag := _TAG.search(command):
+            matches = (
+                f"--since=@{since_ms // 1_000}",
+                f"SYSLOG_IDENTIFIER={tag[1]}",
+                f"_UID={uid}",
+            )
+            entries = journal_entries(matches, (), 4 * MAX_RUN_LINES)
+            # logger replaces a tab with its octal code.
+            return [(round(it.at_s * 1_000), it.text.replace("#011", " ")) for it in entries]
+    return []
+
+
+def mailed_lines(since_ms: int) -> Iterator[tuple[str, int, str]]:
+    """Yield the ``run_key``, the time and each line of cron's own mail. All other mail is dropped."""
+    for path in files.glob("/var/mail/*", MAX_MAILBOXES):
+        with suppress(OSError):
+            if files.status(path, follow=False).st_mtime * 1_000 < since_ms:
+                continue
+            # A shell announces new mail until the file has been read.
+            content = read_log(path, MAX_MAIL_BYTES, keeps_access_time=True)
+            for mail in content.decode(errors="replace").split("\nFrom "):
+                yield from _lines_of(mail)
+
+
+def _lines_of(mail: str) -> Iterator[tuple[str, int, str]]:
+    head, _, body = mail.partition("\n\n")
+    subject, date = _SUBJECT.search(head), re.search(r"(?m)^Date: (.*)", head)
+    # Mail from another machine has a header "Received: from HOST (ADDRESS)".
+    is_local = "\nX-Cron-Env: " in head and not re.search(r"(?m)^Received: from (?!\S+ by )", head)
+    with suppress(ValueError):
+        if subject and date and is_local:
+            key, at = (
+                run_key(subject[1], subject[2].removesuffix(" (failed)")),
+                parsedate_to_datetime(date[1]),
+            )
+            for line in body.strip("\n").splitlines()[-MAX_RUN_LINES:]:
+                yield key, round(at.timestamp() * 1_000) + 999, line

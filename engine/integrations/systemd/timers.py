@@ -1,0 +1,151 @@
+"""Describes a timer and its runs, from ``systemctl show`` in UTC and from the journal. No I/O.
+
+systemd computes the next start itself, with the time zone, daylight saving and ``Persistent=``.
+"""
+
+import re
+import shlex
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+from itertools import pairwise
+from statistics import median
+
+from msgspec.structs import replace
+
+from engine.work.model import MAX_RUN_LINES, MAX_RUNS, START_GRACE_MS, JobRun, ScheduledJob
+
+Unit = Mapping[str, str]
+RUN_FIELDS = (
+    "INVOCATION_ID",
+    "_SYSTEMD_INVOCATION_ID",
+    "UNIT_RESULT",
+    "EXIT_CODE",
+    "EXIT_STATUS",
+    "_PID",
+)
+_SECONDS = {
+    "y": 31_557_600,
+    "month": 2_629_800,
+    "w": 604_800,
+    "d": 86_400,
+    "h": 3_600,
+    "min": 60,
+    "s": 1,
+    "ms": 1e-3,
+}
+
+
+def _span_ms(text: str) -> int:
+    parts = re.findall(r"(\d+(?:\.\d+)?)([a-z]+)", text)
+    return round(1_000 * sum(float(count) * _SECONDS.get(unit, 0) for count, unit in parts))
+
+
+def _time_ms(text: str) -> int:
+    found = re.search(r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d) UTC", text)
+    return round(datetime.fromisoformat(f"{found[1]}Z").timestamp() * 1_000) if found else 0
+
+
+def runs_in(entries: Iterable[tuple[float, str, Mapping[str, str]]]) -> dict[str, JobRun]:
+    """Return the runs in a unit's journal, by their invocation IDs."""
+    runs, current = dict[str, JobRun](), ""
+    for at_s, text, fields in entries:
+        # The journal cannot look up the invocation of a process that has already ended.
+        current = fields.get("INVOCATION_ID") or fields.get("_SYSTEMD_INVOCATION_ID") or current
+        at_ms = round(at_s * 1_000)
+        run = runs.get(current) or JobRun(started_ms=at_ms, failure="")
+        if fields.get("_PID") != "1":
+            run = replace(run, lines=(*run.lines, *text.splitlines())[-MAX_RUN_LINES:])
+        elif "EXIT_STATUS" in fields:
+            how = "exit code" if fields.get("EXIT_CODE") == "exited" else "signal"
+            run = replace(run, failure=f"{how} {fields['EXIT_STATUS']}")
+        elif (result := fields.get("UNIT_RESULT")) and not (result == "exit-code" and run.failure):
+            run = replace(run, failure=result)
+        if "INVOCATION_ID" in fields or fields.get("_PID") != "1":
+            runs[current] = replace(run, ended_ms=at_ms)
+    return {key: it for key, it in runs.items() if key}
+
+
+def with_last_run(runs: Mapping[str, JobRun], service: Unit) -> dict[str, JobRun]:
+    """Complete the last run from the unit's state, which any user can read."""
+    key, started_ms = (
+        service.get("InvocationID", ""),
+        _time_ms(service.get("InactiveExitTimestamp", "")),
+    )
+    found = {name: replace(it, pid=0) for name, it in runs.items()}
+    if key and started_ms:
+        ended_ms = _time_ms(service.get("InactiveEnterTimestamp", ""))
+        run = found.get(key) or JobRun(started_ms=started_ms)
+        pid = int(service.get("MainPID") or 0) or int(service.get("ControlPID") or 0)
+        result = service.get("Result", "success")
+        found[key] = replace(
+            run,
+            # The journal's lines may not reach back to the start.
+            started_ms=min(run.started_ms, started_ms + 999),
+            ended_ms=0 if pid else max(run.ended_ms, ended_ms),
+            pid=pid,
+            failure="" if result == "success" else run.failure or result,
+        )
+    return dict(sorted(found.items(), key=lambda it: it[1].started_ms)[-MAX_RUNS:])
+
+
+def timer_job(
+    timer: Unit, service: Unit, runs: Sequence[JobRun], booted_ms: int, now_ms: int
+) -> ScheduledJob:
+    """Describe a timer. ``booted_ms`` is the Unix time at which the monotonic clock was 0."""
+    triggers = f"{timer.get('TimersCalendar', '')} {timer.get('TimersMonotonic', '')}"
+    rules = dict(re.findall(r"\{ On(\w+?)(?:USec)?=(.*?) ;", triggers))
+    every = rules.get("UnitActive") or rules.get("UnitInactive", "")
+    after_ms = _span_ms(timer.get("NextElapseUSecMonotonic", ""))
+    starts = (_time_ms(timer.get("NextElapseUSecRealtime", "")), after_ms and booted_ms + after_ms)
+    next_ms = min(filter(None, starts), default=0) if timer.get("SubState") == "waiting" else 0
+    times = [*(it.started_ms for it in runs), *filter(None, [next_ms])]
+    period_ms = _span_ms(every) or int(median([b - a for a, b in pairwise(times)] or [0]))
+    obstacle = _obstacle(timer, service, now_ms, repeats=bool(every))
+    since_ms = max((booted_ms, *(it.started_ms for it in runs[-1:])))
+    is_skipped = service.get("ConditionResult") == "no" and _time_ms(
+        service.get("ConditionTimestamp", "")
+    )
+    return ScheduledJob(
+        name=timer["Id"].removesuffix(".timer"),
+        origin=timer["Id"],
+        schedule=rules.get("Calendar") or (f"every {every}" if every else "once"),
+        user=service.get("User") or "root",
+        unit=timer["Unit"],
+        period_ms=period_ms,
+        next_ms=next_ms // 1_000 * 1_000,
+        runs=tuple(runs),
+        missed=max(0, now_ms - START_GRACE_MS - since_ms) // max(period_ms, 20_000)
+        if obstacle and period_ms
+        else 0,
+        obstacle=obstacle,
+        remark="its last run was left out, because a condition of its unit is not met"
+        if is_skipped
+        else "",
+        next_command=shlex.join(("systemctl", "status", timer["Id"], timer["Unit"])),
+    )
+
+
+def _obstacle(timer: Unit, service: Unit, now_ms: int, *, repeats: bool) -> str:
+    name, unit = timer["Id"], timer["Unit"]
+    if (
+        now_ms - _time_ms(timer.get("StateChangeTimestamp", "")) < START_GRACE_MS
+        and timer.get("SubState") != "waiting"
+    ):
+        return ""  # A deployment stops a timer for a moment.
+    if (state := service.get("LoadState", "loaded")) != "loaded":
+        return f"the load state of {unit} is {state}"
+    if timer.get("ActiveState") != "active":
+        return f"{name} is enabled, but {'has failed' if timer.get('ActiveState') == 'failed' else 'is stopped'}"
+    if service.get("SubState") == "exited" and (repeats or timer.get("TimersCalendar")):
+        return f"{unit} stays active after its run (RemainAfterExit=)"
+    if timer.get("SubState") == "elapsed" and repeats:
+        return f"{name} has no next start until {unit} runs once"
+    triggered_ms = _time_ms(timer.get("LastTriggerUSec", ""))
+    tried_ms = _time_ms(service.get("ConditionTimestamp", ""))
+    if (
+        tried_ms
+        and triggered_ms - tried_ms > START_GRACE_MS
+        and service.get("ActiveState") == "inactive"
+    ):
+        return f"a unit that {unit} requires has not started"
+    return ""

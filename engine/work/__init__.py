@@ -1,0 +1,1 @@
+"""Monitoring of background work: scheduled jobs, and the progress of workers."""

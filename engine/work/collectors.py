@@ -1,0 +1,198 @@
+"""The collectors of scheduled jobs and of the progress of workers."""
+
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.mapping.read.stored import StoredValue
+from engine.checks.model import CheckReport, CheckRole, CollectorStatus, FindingSeverity
+from engine.checks.registry import CHECKS
+from engine.checks.work import JOB_CHECKS, WORKER_STALLED
+from engine.host.readings import NotRecordedError
+from engine.topology.health import WorkHealth, WorkKind
+from engine.topology.model import SystemMap
+from engine.walk.model import WalkedService
+from engine.work.jobs import JobMemory, judge_job
+from engine.work.read.jobs import JobReader
+from engine.work.read.workers import read_situation, read_worker_log
+from engine.work.workers import (
+    DAY_MS,
+    WorkerMemory,
+    WorkerSituation,
+    WorkerVerdict,
+    judge_worker,
+    with_log,
+)
+
+MAX_LOGS_PER_RUN = 16
+"""Each log may cost a program's start. The workers of a larger machine take turns."""
+QUIET_READ_MS = 60_000
+"""How often a log without a regular line is read."""
+_NOT_RECORDED = CollectorResult(empty_reason="the recording is of an earlier release")
+Services = Callable[[], Sequence[WalkedService]]
+
+
+def work_collectors(
+    services: Services, report: Callable[[], CheckReport], state_dir: Path | None
+) -> Iterator[Collector]:
+    """Yield both collectors. The two functions are called only in the event loop."""
+    yield JobCollector(services, state_dir)
+    yield WorkerCollector(services, report, state_dir)
+
+
+class JobCollector(Collector):
+    """Checks the jobs of all schedulers. It never runs one."""
+
+    name = "scheduled jobs"
+    checks = tuple(it.id for it in JOB_CHECKS)
+    interval_s, deep_interval_s, idle_interval_s, timeout_s = 10.0, 5.0, 20.0, 30.0
+    is_expensive = True
+
+    def __init__(self, services: Services, state_dir: Path | None) -> None:
+        self._services, self._reader = services, JobReader()
+        self._stored = StoredValue(state_dir, "jobs.json", dict[str, JobMemory])
+        self._memory: dict[str, JobMemory] | None = None
+        self._units: dict[str, str] = {}
+        self._failing = frozenset[str]()
+
+    def prepare(self) -> None:
+        """Take the names under which jobs are monitored as services."""
+        self._units = {it.unit: it.name for it in self._services() if it.unit}
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Return the state of each job, and a finding for each that fails."""
+        try:
+            readings, gaps = self._reader.read(context.services, context.now_ms, self._failing)
+        except NotRecordedError:
+            return _NOT_RECORDED
+        known = self._stored.load() if self._memory is None else self._memory
+        verdicts = {
+            it.job.name: judge_job(
+                it,
+                known.get(it.job.name, JobMemory()),
+                context.now_ms,
+                self._units.get(it.job.unit, ""),
+            )
+            for it in readings
+        }
+        self._memory = (known if gaps else {}) | {name: it.memory for name, it in verdicts.items()}
+        self._failing = frozenset(name for name, it in verdicts.items() if it.finding)
+        if not context.once:
+            working = {name for name, it in self._memory.items() if it.has_worked}
+            self._stored.save(self._memory, (working, self._failing), context.now_ms)
+        return CollectorResult(
+            tuple(it.finding for it in verdicts.values() if it.finding),
+            unavailable=tuple(
+                CollectorStatus(name=f"jobs of {name}", checks=self.checks, error=it)
+                for name, it in gaps.items()
+            ),
+            work=tuple(it.health for it in verdicts.values()),
+            empty_reason="" if verdicts else "none found",
+        )
+
+
+class WorkerCollector(Collector):
+    """Checks the progress of the long-running services that accept no connections."""
+
+    name = "progress of workers"
+    checks = (WORKER_STALLED.id,)
+    interval_s, deep_interval_s, idle_interval_s, timeout_s = 10.0, 5.0, 20.0, 30.0
+    is_expensive = runs_last = True
+
+    def __init__(
+        self, services: Services, report: Callable[[], CheckReport], state_dir: Path | None
+    ) -> None:
+        self._read_state = lambda: (services(), report())
+        self._services: Sequence[WalkedService] = ()
+        self._report = CheckReport(at_ms=0)
+        self._stored = StoredValue(state_dir, "workers.json", dict[str, WorkerMemory])
+        self._memory: dict[str, WorkerMemory] | None = None
+        self._verdicts: dict[str, WorkerVerdict] = {}
+        self._read_ms: dict[str, int] = {}
+
+    def prepare(self) -> None:
+        """Take the services, and the results of the other checks."""
+        self._services, self._report = self._read_state()
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Return the state of each worker, and a finding for each that has stalled."""
+        workers = {it.name: it for it in self._services if _is_worker(it, context.system_map)}
+        known = self._stored.load() if self._memory is None and not context.once else self._memory
+        memory = self._memory = {
+            key: it for key, it in (known or {}).items() if context.service(key)
+        }
+        self._verdicts = {key: it for key, it in self._verdicts.items() if key in workers}
+        self._read_ms = {key: self._read_ms.get(key, 0) for key in workers}
+        try:
+            for name in self._due(context)[:MAX_LOGS_PER_RUN]:
+                verdict = self._judge(workers[name], memory.get(name, WorkerMemory()), context)
+                self._verdicts[name], memory[name] = verdict, verdict.memory
+        except NotRecordedError:
+            return _NOT_RECORDED
+        if not context.once:
+            pauses = {key: it.pauses for key, it in memory.items()}
+            self._stored.save(memory, pauses, context.now_ms)
+        verdicts = self._verdicts.values()
+        found = [it.finding for it in verdicts if it.finding]
+        worst = max((it.severity for it in found), default=FindingSeverity.INFO)
+        is_seen = any(it.memory.progress_ms or it.finding for it in verdicts)
+        return CollectorResult(
+            # The consumers behind a stalled producer fall silent too.
+            tuple(
+                replace(it, next_command=workers[it.service].log_command)
+                for it in found
+                if it.severity is worst
+            ),
+            work=tuple(it.health for it in verdicts),
+            empty_reason="" if is_seen else "no regular log lines" if workers else "none found",
+        )
+
+    def _due(self, context: CheckContext) -> list[str]:
+        def is_due(name: str) -> bool:
+            known = self._verdicts.get(name)
+            is_regular = known is None or known.memory.progress_ms or context.deep
+            return bool(is_regular) or abs(context.now_ms - self._read_ms[name]) >= QUIET_READ_MS
+
+        return sorted(filter(is_due, self._read_ms), key=self._read_ms.__getitem__)
+
+    def _judge(
+        self, service: WalkedService, memory: WorkerMemory, context: CheckContext
+    ) -> WorkerVerdict:
+        name, now_ms = service.name, context.now_ms
+        log = read_worker_log(service, min(max(self._read_ms[name], now_ms - DAY_MS), now_ms))
+        self._read_ms[name] = now_ms
+        if log.unread and not log.lines:
+            detail = f"progress not checked: {log.unread}"
+            return WorkerVerdict(
+                memory, WorkHealth(name, WorkKind.WORKER, detail=detail, service=name)
+            )
+        memory, situation = with_log(memory, log, now_ms), WorkerSituation()
+        if memory.overdue(now_ms, 0.5) and (target := context.service(name)):
+            mapped = (it.callee for it in context.system_map.connections if it.caller == name)
+            target = replace(target, calls=(*target.calls, *mapped))
+            situation = read_situation(target, context.services)._replace(
+                excuse=self._excuse(target),
+                has_queue=any(name in it.consumers for it in self._report.work),
+            )
+        return judge_worker(name, memory, situation, now_ms, once=context.once)
+
+    def _excuse(self, worker: ServiceTarget) -> str:
+        for it in self._services:
+            if it.name in worker.calls and not (it.is_running or it.is_job):
+                return f"{it.name} is not running"
+        for found in self._report.findings:
+            check = CHECKS.get(found.check)
+            is_own = worker.name in (found.service, *found.affected) and check is not WORKER_STALLED
+            is_cause = check and check.role is CheckRole.CAUSE and found.service in worker.calls
+            if check and found.severity is FindingSeverity.CRITICAL and (is_own or is_cause):
+                return f"see {check.id} of {found.service or 'the host'}"
+        return ""
+
+
+def _is_worker(service: WalkedService, system_map: SystemMap) -> bool:
+    mapped = next((it for it in system_map.services if it.name == service.name), None)
+    is_called = any(it.callee == service.name for it in system_map.connections)
+    is_other = service.is_job or service.is_store or service.is_remote or is_called
+    return bool(service.pids) and not is_other and mapped is not None and not mapped.listeners

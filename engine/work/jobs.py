@@ -1,0 +1,291 @@
+"""Judges a scheduled job by its starts, its results, its duration and its output. No I/O."""
+
+import shlex
+from itertools import takewhile
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import counted, duration, size
+from engine.checks.work import JOB_FAILED, JOB_MISSED, JOB_OUTPUT, JOB_UNFINISHED
+from engine.topology.health import Availability, WorkHealth, WorkKind
+from engine.walk.errors import LoggedError, quoted
+from engine.work.log_lines import ends_with_error, error_in
+from engine.work.model import JobReading, JobRun
+from engine.work.outputs import MAX_RUN_MS, SLACK_MS, OutputSeries, with_files
+
+FREQUENT_MS = 600_000
+MIN_OVERRUN_MS, BLOCKED_MS, IDLE_MS = 90_000, 180_000, 1_800_000
+HEARTBEAT_OFFER = "add a [[checks.heartbeat]]"
+
+
+class JobMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What has been learned about one job."""
+
+    succeeded_ms: int = 0
+    has_worked: bool = False
+    """Whether a run has ended without a sign of failure. Only then does a problem page."""
+    longest_ms: int = 0
+    outputs: dict[str, OutputSeries] = {}
+    usual_skips: int = 0
+    """How many runs in a row have written nothing, without any other sign of a problem."""
+    skips: int = 0
+    critical_ms: int = 0
+    """When the job last had a critical problem. Nothing is learned from the runs until then."""
+    activity: tuple[int, int] = (0, 0)
+    """The last value of ``JobReading.activity``, and when it changed."""
+
+
+class JobVerdict(NamedTuple):
+    """The result of judging one job."""
+
+    memory: JobMemory
+    health: WorkHealth
+    finding: CheckFinding | None
+
+
+class _Problem(NamedTuple):
+    check: Check
+    clause: str
+    runs: int
+    reason: str = ""
+    is_proven: bool = True
+    """False if a job with nothing to do, or with much to do, would look the same."""
+    command: str = ""
+
+
+def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str = "") -> JobVerdict:
+    """Return a job's state. ``service`` is its name in the fleet, if it is monitored as a service."""
+    job = reading.job
+    outputs = {} if reading.files is None else with_files(memory.outputs, job, reading.files)
+    memory = replace(memory, outputs=outputs)
+    if reading.activity != memory.activity[0]:
+        memory = replace(memory, activity=(reading.activity, now_ms))
+    problem = (
+        _missed(reading)
+        or _unfinished(reading, memory, now_ms)
+        or _failed(reading)
+        or _small_output(reading, memory)
+        or _skipped(reading, memory, now_ms)
+    )
+    memory = _learned(reading, memory, problem)
+    state, detail = _state(reading, memory, problem, now_ms)
+    finding = _finding(reading, memory, problem, service) if problem else None
+    if finding and finding.severity is FindingSeverity.CRITICAL:
+        memory = replace(memory, critical_ms=now_ms)
+    health = WorkHealth(
+        job.name,
+        WorkKind.JOB,
+        state,
+        detail,
+        service=service,
+        succeeded_ms=memory.succeeded_ms,
+        next_ms=job.next_ms,
+        schedule=job.schedule,
+        is_packaged=job.is_packaged,
+    )
+    return JobVerdict(memory, health, finding)
+
+
+def _ended(reading: JobReading) -> list[JobRun]:
+    return [it for it in reading.job.runs if not it.pid]
+
+
+def _has_failed(run: JobRun) -> bool:
+    return ends_with_error(run.lines) if run.failure is None else bool(run.failure)
+
+
+def _own_words(reading: JobReading) -> str:
+    """Quote the error of the last run or, without one, its last line."""
+    lines = [line for it in _ended(reading)[-1:] for line in it.lines if line.strip()]
+    if error := error_in(lines):
+        return f"It reported {quoted(error)}."
+    return f"Its last line is {quoted(LoggedError(lines[-1]))}." if lines else ""
+
+
+def _has_error(reading: JobReading) -> bool:
+    return any(error_in(it.lines) for it in _ended(reading)[-1:])
+
+
+def _missed(reading: JobReading) -> _Problem | None:
+    job = reading.job
+    if job.obstacle:
+        return _Problem(JOB_MISSED, f"does not start, because {job.obstacle}", job.missed)
+    if job.missed:
+        return _Problem(JOB_MISSED, f"has missed {counted(job.missed, 'start')}", job.missed)
+    return None
+
+
+def _unfinished(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem | None:
+    job, wait = reading.job, reading.wait
+    running = [it for it in job.runs if it.pid]
+    periods_ms = min(2 * job.period_ms or MAX_RUN_MS, MAX_RUN_MS)
+    limit_ms = max(MIN_OVERRUN_MS, periods_ms, 3 * memory.longest_ms)
+    if not running or (age_ms := now_ms - running[0].started_ms) < limit_ms:
+        return None
+    # An entry may exist to keep a daemon running.
+    if not (memory.has_worked or running[1:] or job.runs[0] is not running[0]):
+        return None
+    idle_ms = now_ms - memory.activity[1]
+    # A long query looks the same as a server that hangs.
+    is_blocked = wait is not None and not wait.service and idle_ms >= BLOCKED_MS
+    reasons = (
+        f"It {wait.clause}." if wait else "",
+        f"It holds {reading.lock.path}." if reading.lock and reading.lock.owner else "",
+        f"{len(running)} runs have piled up." if running[1:] else "",
+    )
+    return _Problem(
+        JOB_UNFINISHED,
+        f"has not finished after {duration(age_ms)} (process {running[0].pid})",
+        max(1, age_ms // (job.period_ms or age_ms)),
+        " ".join(filter(None, reasons)),
+        is_blocked or idle_ms >= IDLE_MS,
+        f"pstree -p {running[0].pid}",
+    )
+
+
+def _failed(reading: JobReading) -> _Problem | None:
+    failed = list(takewhile(_has_failed, reversed(_ended(reading))))
+    if failed:
+        how = f" ({failed[0].failure})" if failed[0].failure else ""
+        runs = f"{len(failed)} runs" if failed[1:] else "run"
+        reason = " ".join(filter(None, (_own_words(reading), _stale_lock(reading))))
+        return _Problem(JOB_FAILED, f"failed in its last {runs}{how}", len(failed), reason)
+    if reading.defect:
+        return _Problem(JOB_FAILED, f"cannot run, because {reading.defect}", 0)
+    return None
+
+
+def _small_output(reading: JobReading, memory: JobMemory) -> _Problem | None:
+    newest_ms = max((it.run_ms for it in memory.outputs.values()), default=0)
+    for it in memory.outputs.values():
+        if it.small and it.run_ms == newest_ms and (it.is_regular or it.is_empty):
+            usual = f" instead of the usual {size(it.sizes[-1])}" if it.sizes else ""
+            return _Problem(
+                JOB_OUTPUT,
+                f"wrote only {size(it.last.size)}{usual} to {it.last.path}",
+                it.small,
+                _own_words(reading) if _has_error(reading) else "",
+                it.is_empty or _has_error(reading),
+                shlex.join(("ls", "-l", it.last.path)),
+            )
+    return None
+
+
+def _skips(reading: JobReading, memory: JobMemory) -> int:
+    """Return how many runs have ended since the job last wrote any of its files."""
+    if not any(it.is_regular for it in memory.outputs.values()):
+        return 0
+    written_ms = max(it.last.at_ms for it in memory.outputs.values())
+    return sum(it.started_ms > written_ms + SLACK_MS for it in _ended(reading))
+
+
+def _locked_runs(reading: JobReading) -> int:
+    lock = reading.lock
+    return sum(it.started_ms > lock.since_ms + SLACK_MS for it in _ended(reading)) if lock else 0
+
+
+def _stale_lock(reading: JobReading) -> str:
+    if reading.lock is None or reading.lock.owner or not _locked_runs(reading):
+        return ""
+    return f"Its lock {reading.lock.path} is stale: no process owns it."
+
+
+def _skipped(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem | None:
+    skips, lock, reason = _skips(reading, memory), reading.lock, _stale_lock(reading)
+    if any(it.pid for it in reading.job.runs[:-1]):
+        return None  # The later runs rightly give way to a long one.
+    last = max((it.last for it in memory.outputs.values()), default=None)
+    command = shlex.join(("ls", "-ld", lock.path)) if lock else ""
+    if lock and reason and not skips and (last is None or last.at_ms <= lock.since_ms + SLACK_MS):
+        reason = f"{reason} {_own_words(reading)}"
+        clause, runs = "seems to skip its work", _locked_runs(reading)
+        return _Problem(JOB_OUTPUT, clause, runs, reason, is_proven=False, command=command)
+    is_proven = bool(reason) or _has_error(reading)
+    if last is None or skips <= (0 if is_proven else 2 * memory.usual_skips):
+        return None
+    if lock and lock.owner:
+        reason = f"{lock.owner} holds its lock {lock.path}."
+    clause = (
+        f"wrote no output in {counted(skips, 'run')}: "
+        f"{last.path} is {duration(now_ms - last.at_ms)} old"
+    )
+    reason = f"{reason} {_own_words(reading)}"
+    return _Problem(JOB_OUTPUT, clause, skips, reason.strip(), is_proven, command)
+
+
+def _learned(reading: JobReading, memory: JobMemory, problem: _Problem | None) -> JobMemory:
+    runs = list(takewhile(lambda it: not it.pid, reading.job.runs))
+    if problem is not None and problem.check is JOB_OUTPUT:
+        runs = runs[: -problem.runs]
+    good = [it for it in runs if not _has_failed(it)]
+    # Without a status or any output, an earlier run may have had the present problem too.
+    proven = [it for it in good if it.failure == "" or (it.lines and not error_in(it.lines))]
+    written = [it.good_ms for it in memory.outputs.values() if it.is_regular]
+    if problem is not None and problem.check is JOB_FAILED and problem.runs:
+        written = [
+            it for it in written if it < _ended(reading)[-problem.runs].started_ms - SLACK_MS
+        ]
+    succeeded_ms = max(
+        (memory.succeeded_ms, *written, *(it.ended_ms or it.started_ms for it in proven))
+    )
+    lengths = (it.ended_ms - it.started_ms for it in good if it.started_ms > memory.critical_ms)
+    skips = _skips(reading, memory)
+    is_excused = problem is None or (problem.check is JOB_OUTPUT and not problem.is_proven)
+    return replace(
+        memory,
+        succeeded_ms=succeeded_ms,
+        has_worked=memory.has_worked or bool(succeeded_ms or (good and problem is None)),
+        longest_ms=max((memory.longest_ms, *lengths)),
+        usual_skips=max(memory.usual_skips, 0 if skips else memory.skips),
+        skips=skips if is_excused and max(written, default=0) > memory.critical_ms else 0,
+    )
+
+
+def _state(
+    reading: JobReading, memory: JobMemory, problem: _Problem | None, now_ms: int
+) -> tuple[Availability, str]:
+    job, ended = reading.job, _ended(reading)
+    if problem is not None:
+        return Availability.DOWN, problem.clause
+    is_good = bool(ended) and memory.succeeded_ms + SLACK_MS >= ended[-1].started_ms
+    state = Availability.UP if is_good else Availability.UNKNOWN
+    if running := next((it for it in job.runs if it.pid), None):
+        return state, f"running for {duration(max(0, now_ms - running.started_ms))}"
+    if job.remark or not ended:
+        return Availability.UNKNOWN, job.remark or "no run is on record"
+    written = (it.last for it in memory.outputs.values() if it.run_ms == ended[-1].started_ms)
+    if is_good and (file := next(written, None)):
+        return state, f"wrote {size(file.size)} to {file.path}"
+    if is_good:
+        return state, "succeeded" if ended[-1].failure == "" else "its output has no error"
+    if error := error_in(ended[-1].lines):
+        return state, f"went on after {quoted(error)}"
+    offer = "" if job.is_packaged else f"; {HEARTBEAT_OFFER}"
+    return state, f"it starts, but its result is not checked{offer}"
+
+
+def _finding(
+    reading: JobReading, memory: JobMemory, problem: _Problem, service: str
+) -> CheckFinding:
+    job, severity = reading.job, FindingSeverity.WARNING
+    is_repeated = problem.runs >= (3 if job.period_ms < FREQUENT_MS else 2)
+    # The failure of a monitored service is reported from its manager's state.
+    if job.is_packaged or (service and problem.check is JOB_FAILED):
+        severity = FindingSeverity.INFO
+    elif (
+        memory.has_worked and problem.is_proven and (is_repeated or problem.check is JOB_UNFINISHED)
+    ):
+        severity = FindingSeverity.CRITICAL
+    return CheckFinding(
+        check=problem.check.id,
+        severity=severity,
+        object=CheckedObject("job", job.name),
+        service=service,
+        summary=f"The job {job.name} {problem.clause}. {problem.reason}".rstrip(),
+        details=(f"{job.origin} runs {reading.program or 'it'} as {job.user} ({job.schedule}).",),
+        next_command=problem.command or job.next_command,
+        value=problem.runs,
+    )

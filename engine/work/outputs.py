@@ -1,0 +1,86 @@
+"""Learns the files that a job writes in each run, and their usual size. No I/O."""
+
+import re
+from bisect import bisect_right
+from collections.abc import Iterable, Mapping
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.work.model import JobRun, ScheduledJob, WrittenFile
+
+MAX_SERIES, MAX_SIZES = 16, 8
+REGULAR_RUNS = 2
+"""A file is expected after this many runs in a row have written it."""
+SMALL_FRACTION, MIN_USUAL_BYTES = 5, 100
+EMPTY_BYTES = 45
+"""The size of an empty tar archive after gzip."""
+NEW_SIZE_MS = 7 * 86_400_000
+"""A smaller file that is not empty becomes the usual one after this time."""
+SLACK_MS, MAX_RUN_MS = 2_000, 6 * 3_600_000
+_ARCHIVE = re.compile(r"\.(?:sql|dump|bak|tar|tgz|zip|rdb|gz|xz|bz2|zst)$")
+
+
+class OutputSeries(msgspec.Struct, frozen=True, kw_only=True):
+    """The files of one job whose paths differ only in their numbers."""
+
+    last: WrittenFile
+    run_ms: int = 0
+    """The start of the last run that wrote one."""
+    streak: int = 0
+    sizes: tuple[int, ...] = ()
+    """The sizes of the last good files."""
+    good_ms: int = 0
+    small: int = 0
+    """How many files in a row were too small."""
+
+    @property
+    def is_regular(self) -> bool:
+        """Whether each run is expected to write a file."""
+        return self.streak >= REGULAR_RUNS
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the last file is an archive without content."""
+        return _is_empty(self.last)
+
+
+def with_files(
+    known: Mapping[str, OutputSeries], job: ScheduledJob, files: Iterable[WrittenFile]
+) -> dict[str, OutputSeries]:
+    """Return the series after the new ones among ``files``."""
+    runs = [*(JobRun(started_ms=it) for it in job.earlier_ms), *job.runs]
+    starts, found = [it.started_ms for it in runs], dict(known)
+    for file in sorted(files):
+        key = re.sub(r"\d+", "#", file.path)
+        series, index = found.get(key), bisect_right(starts, file.at_ms + SLACK_MS) - 1
+        is_unfinished = any(it.pid and it.started_ms <= file.at_ms + SLACK_MS for it in job.runs)
+        if index < 0 or is_unfinished or (series and file.at_ms <= series.last.at_ms):
+            continue
+        run = runs[index]
+        ended_ms = run.ended_ms or run.started_ms + min(job.period_ms // 2, MAX_RUN_MS)
+        if file.at_ms <= ended_ms + SLACK_MS:
+            series = series or OutputSeries(last=file)
+            is_same_run = abs(series.run_ms - run.started_ms) <= SLACK_MS
+            follows = index > 0 and abs(series.run_ms - starts[index - 1]) <= SLACK_MS
+            streak = series.streak + follows if follows or is_same_run or series.is_regular else 1
+            series = replace(series, run_ms=run.started_ms, streak=streak)
+            # The last part of a split archive has any size.
+            found[key] = replace(series, last=file) if is_same_run else _with_size(series, file)
+        elif series:  # A person has run the job, or the file is another program's.
+            found[key] = replace(_with_size(series, file), streak=0, small=0, run_ms=0)
+    return dict(sorted(found.items(), key=lambda it: -it[1].last.at_ms)[:MAX_SERIES])
+
+
+def _is_empty(file: WrittenFile) -> bool:
+    return file.size <= EMPTY_BYTES and _ARCHIVE.search(file.path) is not None
+
+
+def _with_size(series: OutputSeries, file: WrittenFile) -> OutputSeries:
+    usual = min(series.sizes) if len(series.sizes) >= REGULAR_RUNS else 0
+    is_small = usual >= MIN_USUAL_BYTES and file.size * SMALL_FRACTION < usual
+    is_accepted = series.small >= REGULAR_RUNS and file.at_ms - series.good_ms > NEW_SIZE_MS
+    if _is_empty(file) or (is_small and not is_accepted):
+        return replace(series, last=file, small=series.small + 1)
+    sizes = (*series.sizes, file.size)[-MAX_SIZES:]
+    return replace(series, last=file, sizes=sizes, good_ms=file.at_ms, small=0)

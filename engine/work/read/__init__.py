@@ -1,0 +1,1 @@
+"""Readers of the files, logs and processes of jobs and workers."""

@@ -1,0 +1,128 @@
+"""Reads the jobs of all schedulers, with their files and processes."""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache
+
+from msgspec.structs import replace
+
+from engine.checks.collector import ServiceTarget
+from engine.host.readings import reading
+from engine.telemetry.log_redaction import redact_example
+from engine.walk.errors import MAX_LINE_CHARS
+from engine.work.jobs import MIN_OVERRUN_MS
+from engine.work.model import JOB_SOURCES, MAX_JOBS, JobDefinition, JobReading, JobRun
+from engine.work.read.job_files import JobFiles
+from engine.work.read.waits import activity_of, read_wait
+
+REFRESH_MS, PROBLEM_REFRESH_MS = 300_000, 10_000
+"""How often a job's files are read between its runs."""
+
+
+@dataclass
+class _KnownJob:
+    reading: JobReading
+    definition: JobDefinition | None = None
+    read_ms: int = 0
+    logs: tuple[str, ...] = ()
+    log_sizes: dict[str, int] = field(default_factory=dict[str, int])
+    results: dict[int, tuple[tuple[str, ...], str]] = field(
+        default_factory=dict[int, tuple[tuple[str, ...], str]]
+    )
+    """By the start of each ended run, the lines in its log file and its program's defect."""
+
+
+class JobReader:
+    """Reads a job's files only after a run, and otherwise rarely."""
+
+    def __init__(self) -> None:
+        self._sources = {name: create() for name, create in JOB_SOURCES.all.items()}
+        self._known: dict[str, _KnownJob] = {}
+
+    @reading("work.jobs", key=lambda *_: (), is_optional=True)
+    def read(
+        self, services: Sequence[ServiceTarget], now_ms: int, failing: frozenset[str], /
+    ) -> tuple[list[JobReading], dict[str, str]]:
+        """Return the jobs, and why some schedulers' jobs are missing.
+
+        This is one reading, because commands and scripts contain passwords.
+        """
+        found, gaps = dict[str, JobDefinition](), dict[str, str]()
+        for scheduler, source in self._sources.items():
+            try:
+                for it in source.read(now_ms):
+                    name = it.job.name if it.job.name not in found else f"{it.job.name}.{scheduler}"
+                    found[name] = it._replace(job=replace(it.job, name=name))
+            except OSError as error:
+                gaps[scheduler] = str(error)
+        if len(found) > MAX_JOBS:
+            gaps["this machine"] = f"only {MAX_JOBS} of {len(found)} jobs are checked"
+        jobs = sorted(found.values(), key=lambda it: it.job.is_packaged)[:MAX_JOBS]
+        self._known = {
+            it.job.name: self._known.get(it.job.name) or _KnownJob(JobReading(job=it.job))
+            for it in jobs
+        }
+        self._refresh([it for it in jobs if not it.job.is_packaged], now_ms, failing)
+        return [self._current(it, services, now_ms) for it in jobs], gaps
+
+    def _refresh(self, jobs: Sequence[JobDefinition], now_ms: int, failing: frozenset[str]) -> None:
+        due = list[tuple[JobDefinition, _KnownJob, JobFiles]]()
+        for it in jobs:
+            known = self._known[it.job.name]
+            limit_ms = PROBLEM_REFRESH_MS if it.job.name in failing else REFRESH_MS
+            if it != known.definition or not 0 <= now_ms - known.read_ms < limit_ms:
+                due.append((it, known, own := JobFiles(it)))
+                known.definition, known.read_ms, known.logs = it, now_ms, own.mentions.logs
+        writers = Counter(log for it in self._known.values() for log in it.logs)
+        for it, known, own in due:
+            # A service manager reports such a defect itself, and may use another root directory.
+            defect = "" if it.job.unit else own.defect()
+            ended = [run for run in it.job.runs if not run.pid]
+            if ended and ended[-1].started_ms not in known.results:
+                logs = (log for log in known.logs if writers[log] == 1)
+                lines = (
+                    at for log in logs for at in own.output_of(ended[-1], log, known.log_sizes)
+                )
+                is_recent = now_ms - ended[-1].started_ms < MIN_OVERRUN_MS and bool(known.results)
+                known.results[ended[-1].started_ms] = (tuple(lines), defect * is_recent)
+            known.results = {
+                at: one
+                for at, one in known.results.items()
+                if any(at == run.started_ms for run in ended)
+            }
+            known.reading = JobReading(
+                job=replace(it.job, runs=tuple(_completed(run, known) for run in it.job.runs)),
+                program=own.program,
+                defect=defect,
+                files=own.outputs(),
+                lock=own.lock(),
+            )
+
+    def _current(
+        self, definition: JobDefinition, services: Sequence[ServiceTarget], now_ms: int
+    ) -> JobReading:
+        job, known = definition.job, self._known[definition.job.name]
+        if job.is_packaged:
+            return JobReading(
+                job=replace(job, runs=tuple(_completed(it, known) for it in job.runs[-1:]))
+            )
+        run = next((it for it in job.runs if it.pid), None)
+        if run is None:
+            return known.reading
+        wait = None
+        if now_ms - run.started_ms >= MIN_OVERRUN_MS:
+            wait = read_wait(ServiceTarget(name=job.origin, pids=(run.pid,)), services)
+        return replace(known.reading, wait=wait, activity=activity_of([run.pid]))
+
+
+def _completed(run: JobRun, known: _KnownJob) -> JobRun:
+    logged, defect = known.results.get(run.started_ms, ((), ""))
+    lines = tuple(map(_redacted, (*run.lines, *logged)))
+    return replace(run, lines=lines, failure=run.failure or defect or run.failure)
+
+
+@lru_cache(4_096)
+def _redacted(line: str) -> str:
+    # The indentation marks a line of a stack trace.
+    return " " * line[:1].isspace() + redact_example(line[:MAX_LINE_CHARS])

@@ -1,0 +1,99 @@
+"""Finds the paths that a job's command and script name. Nothing is executed. No I/O.
+
+A path is only a candidate. The times at which its files change decide whether it is the job's.
+"""
+
+import posixpath
+import re
+from collections.abc import Mapping
+from typing import NamedTuple
+
+MAX_PATHS, MAX_VARIABLES, MAX_VALUE_CHARS = 32, 200, 300
+_COMMENT = re.compile(r"(?m)^[ \t]*#.*")
+_SUBSTITUTION = re.compile(r"\$\([^()\n]{0,200}\)|`[^`\n]{0,200}`")
+_ASSIGNMENT = re.compile(r"""(?<![^\s;])([A-Za-z_]\w{0,60}) ?= ?["']?([^\s;"']{1,300})""")
+_VARIABLE = re.compile(r"\$\{(\w+)(?::?[-=]([^}\n]{0,200}))?\}|\$(\w+)")
+_PATH = re.compile(r"(?<![\w/.:*}-])/[\w.@+-][\w./@+*-]{0,300}")
+_REDIRECTION = re.compile(r"(>>|2>|&>|tee -a |>) ?([\w./@+*-]{1,300})( 2>&1)?")
+_LOG = re.compile(r"^/var/log/|/logs?/|[._-](?:log|err|out)(?:\.|$)")
+_LOCK = re.compile(r"(?i)(?:[./_-](?:lock|lck)(?:file|dir|\.d)?|\.pid|\.running)$|/lock/.")
+_REMOVAL = re.compile(r"\b(?:rm|rmdir|unlink\w*|remove)\b")
+_KERNEL_LOCK = re.compile(r"(?i)flock|lockf\b|fcntl|filelock")
+_SYSTEM = re.compile(r"/(?:dev|proc|sys|etc|usr|s?bin|lib\w*)(?:/|$)")
+_WRAPPER = re.compile(
+    r"(?:ba|da|z)?sh|env|exec|nice|ionice|flock|timeout|chronic|nohup|sudo|run-one|time"
+    r"|(?:python|php|perl|ruby|node)[\d.]*|[-\d].*|.*=.*|!|\w+-cat"
+)
+_PREPARATION = frozenset({"cd", "test", "[", ".", "source", "sleep", "umask", "export", "command"})
+
+
+class Mentions(NamedTuple):
+    """The paths in a job's text. ``*`` stands for a part that is computed."""
+
+    paths: tuple[str, ...] = ()
+    logs: tuple[str, ...] = ()
+    locks: tuple[str, ...] = ()
+    words: frozenset[str] = frozenset()
+    removes_lock: bool = False
+    """Whether the existence of a file is the lock, so that a killed run leaves the lock behind."""
+
+    def names_file(self, path: str) -> bool:
+        """Check whether the text has the words of a file's name, so that the job may write it."""
+        parts = re.findall(r"[a-z]{2,}", posixpath.basename(path).lower())
+        # A compressor adds its own suffix.
+        own = [it for it in parts if it not in ("gz", "xz", "bz", "zst", "gpg")]
+        is_data = not (_LOG.search(path) or _LOCK.search(path) or path in self.logs)
+        return (
+            is_data and bool(own) and self.words.issuperset(own) and own[-1] not in ("tmp", "part")
+        )
+
+
+def expanded(text: str, variables: Mapping[str, str]) -> str:
+    """Return a script without comments and quotation marks, and with the values of its variables."""
+    values = dict(variables)
+
+    def value_of(found: re.Match[str]) -> str:
+        return (values.get(found[1] or found[3]) or found[2] or "*")[:MAX_VALUE_CHARS]
+
+    text = _SUBSTITUTION.sub("*", _COMMENT.sub("", text))
+    text = re.sub(r"(?<![^\s=>])~/", "$HOME/", text)
+    for name, value in _ASSIGNMENT.findall(text)[:MAX_VARIABLES]:
+        values[name] = _VARIABLE.sub(value_of, value)
+    return re.sub("[\"']", "", _VARIABLE.sub(value_of, text))
+
+
+def working_directory(command: str, directory: str) -> str:
+    """Return the directory in which the program of an expanded command runs."""
+    found = re.match(r"\s*cd +([^\s;&]+)", command)
+    return posixpath.join(directory, found[1]) if found else directory
+
+
+def program_of(command: str) -> str:
+    """Return the script or program that does the work of an expanded command."""
+    for part in re.split(r"&&|\|\||[;|]", command):
+        words = re.split(r"\d?>", part)[0].strip(" ({})").split()
+        if words and words[0] not in _PREPARATION:
+            own = (it for it in words if not _WRAPPER.fullmatch(posixpath.basename(it)))
+            if found := next((it for it in own if not _LOCK.search(it)), ""):
+                return found
+    return ""
+
+
+def mentions_in(command: str, script: str, directory: str) -> Mentions:
+    """Return what an expanded command and its expanded script name."""
+    text = f"{command}\n{script}"
+    logs, written = list[str](), list[str]()
+    for found in _REDIRECTION.finditer(text):
+        path = posixpath.join(directory, found[2])
+        is_log = _LOG.search(path) or found[3] or found[1] in ("2>", "&>")
+        if is_log or found.start() < len(command):
+            (logs if is_log else written).append(path)
+    named = dict.fromkeys(map(posixpath.normpath, (*written, *_PATH.findall(text))))
+    paths = [it for it in named if not _SYSTEM.match(it)][:MAX_PATHS]
+    return Mentions(
+        tuple(it for it in paths if not (_LOG.search(it) or _LOCK.search(it))),
+        tuple(it for it in dict.fromkeys(logs) if not _SYSTEM.match(it))[:2],
+        tuple(it for it in paths if _LOCK.search(it) and "*" not in it),
+        frozenset(re.findall(r"[a-z]{2,}", text.lower())),
+        bool(_REMOVAL.search(text)) and not _KERNEL_LOCK.search(text),
+    )

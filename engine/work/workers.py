@@ -1,0 +1,241 @@
+"""Judges a worker's progress by its log and by what it waits for. No I/O.
+
+Silence alone never pages, because a worker with nothing to do is silent too.
+"""
+
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import duration
+from engine.checks.work import WORKER_STALLED
+from engine.topology.health import Availability, WorkHealth, WorkKind
+from engine.work.jobs import HEARTBEAT_OFFER
+from engine.work.model import Wait
+from engine.work.rhythm import MIN_SILENCE_MS, Rhythm, with_lines
+
+MIN_ERRORS, MAX_ERRORS, MAX_PAUSES = 3, 16, 16
+BLOCKED_MS = 15_000
+"""How long the same wait must be seen, without any activity, before it explains a silence."""
+RESTART_MS = 15_000
+"""A server whose restart has ended a worker's progress is back within this time."""
+DAY_MS, SAME_TIME_MS, FORGET_MS = 86_400_000, 3_600_000, 8 * 86_400_000
+
+
+class WorkerLog(NamedTuple):
+    """The new lines of a worker's log."""
+
+    lines: tuple[tuple[int, int], ...] = ()
+    """The time and the kind of each ordinary line."""
+    errors_ms: tuple[int, ...] = ()
+    error: str = ""
+    """The newest decisive error, redacted and in quotation marks."""
+    unread: str = ""
+    """Why lines may be missing."""
+
+
+class WorkerSituation(NamedTuple):
+    """What the machine shows about a worker whose lines are overdue."""
+
+    started_ms: int = 0
+    wait: Wait | None = None
+    activity: int = 0
+    servers: tuple[tuple[str, int], ...] = ()
+    """The services that it calls, each with the time of its start."""
+    excuse: str = ""
+    """A problem elsewhere that explains the silence, as a clause."""
+    has_queue: bool = False
+    """Whether the checks of its queues show if work is waiting."""
+    waits_for_store: bool = False
+
+
+class WorkerMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What has been learned about one worker."""
+
+    rhythms: dict[int, Rhythm] = {}
+    errors_ms: tuple[int, ...] = ()
+    erring_ms: int = 0
+    """When the present series of errors began."""
+    error: str = ""
+    pauses: tuple[tuple[int, int], ...] = ()
+    """The start and the length of each silence that ended without any sign of a problem."""
+    pause_ms: int = 0
+    """The start of the present silence, unless it has shown a sign of a problem."""
+    stalled_ms: int = 0
+    """The start of the last silence that has shown one."""
+    activity: tuple[int, int] = (0, 0)
+
+    @property
+    def progress_ms(self) -> int:
+        """The time of the last regular line."""
+        return max((it.last_ms for it in self.rhythms.values() if it.is_regular), default=0)
+
+    def overdue(self, now_ms: int, share: float = 1.0) -> Rhythm | None:
+        """Return the most frequent regular line that has been missing for ``share`` of its limit."""
+        regular = (it for it in self.rhythms.values() if it.is_regular)
+        late = (it for it in regular if now_ms - it.last_ms >= share * it.limit_ms)
+        return min(late, key=lambda it: it.gap_ms, default=None)
+
+
+class WorkerVerdict(NamedTuple):
+    """The result of judging one worker."""
+
+    memory: WorkerMemory
+    health: WorkHealth
+    finding: CheckFinding | None = None
+
+
+def with_log(memory: WorkerMemory, log: WorkerLog, now_ms: int) -> WorkerMemory:
+    """Return the memory after new lines."""
+    recent = {key: it for key, it in memory.rhythms.items() if now_ms - it.last_ms < FORGET_MS}
+    errors, erring_ms = list(memory.errors_ms), memory.erring_ms
+    for at_ms in log.errors_ms:
+        if not errors or at_ms - errors[-1] > 2 * MIN_SILENCE_MS:
+            errors, erring_ms = [at_ms], at_ms
+        elif at_ms - errors[-1] >= 1_000:  # One failure often logs several errors.
+            errors.append(at_ms)
+    memory = replace(
+        memory,
+        rhythms=with_lines(recent, log.lines),
+        errors_ms=tuple(errors[-MAX_ERRORS:]),
+        erring_ms=erring_ms,
+        error=log.error or memory.error,
+    )
+    if memory.pause_ms and memory.overdue(now_ms) is None:
+        pause = (memory.pause_ms, now_ms - memory.pause_ms)
+        return replace(memory, pauses=(*memory.pauses, pause)[-MAX_PAUSES:], pause_ms=0)
+    return memory
+
+
+def judge_worker(
+    name: str, memory: WorkerMemory, situation: WorkerSituation, now_ms: int, *, once: bool = False
+) -> WorkerVerdict:
+    """Return a worker's state. With ``once``, there are no earlier readings of its processes."""
+    if situation.activity != memory.activity[0]:
+        memory = replace(memory, activity=(situation.activity, now_ms))
+    if (late := memory.overdue(now_ms)) is None:
+        return _on_time(name, memory, now_ms, once=once)
+    going = {
+        key: it
+        for key, it in memory.rhythms.items()
+        if not it.is_regular or now_ms - it.last_ms < min(it.limit_ms, late.limit_ms)
+    }
+    goes_on = any(it.is_regular for it in going.values())
+    silence = f"has made no progress for {duration(now_ms - late.last_ms)}"
+    health = WorkHealth(name, WorkKind.WORKER, service=name, succeeded_ms=late.last_ms)
+    reason = _reason(memory, late, situation, now_ms, once=once)
+    if reason or situation.excuse:
+        memory = replace(memory, pause_ms=0, stalled_ms=late.last_ms)
+        if situation.excuse:
+            return WorkerVerdict(memory, replace(health, detail=f"{silence}; {situation.excuse}"))
+        finding = _finding(name, FindingSeverity.CRITICAL, late, f"It {reason}.", now_ms)
+        return WorkerVerdict(
+            memory, replace(health, state=Availability.DOWN, detail=reason), finding
+        )
+    if goes_on:  # One kind of work has ended, or a release has changed the line.
+        return _on_time(name, replace(memory, rhythms=going), now_ms, once=once)
+    is_harmless = memory.stalled_ms != late.last_ms and situation.started_ms <= late.last_ms
+    memory = replace(memory, pause_ms=late.last_ms * is_harmless)
+    quiet = duration(now_ms - late.last_ms)
+    if situation.has_queue or _is_usual(memory, late, now_ms):
+        return WorkerVerdict(
+            memory, replace(health, state=Availability.UP, detail=f"quiet for {quiet}")
+        )
+    health = replace(health, detail=f"quiet for {quiet}; it may have nothing to do")
+    if not late.is_steady:
+        return WorkerVerdict(memory, health)
+    hint = f"It {situation.wait.clause}. " if situation.wait else ""
+    hint += "It may have nothing to do."
+    return WorkerVerdict(
+        memory, health, _finding(name, FindingSeverity.WARNING, late, hint, now_ms)
+    )
+
+
+def _is_erring(memory: WorkerMemory, since_ms: int, now_ms: int) -> bool:
+    errors = [it for it in memory.errors_ms if it >= since_ms]
+    return len(errors) >= MIN_ERRORS and now_ms - errors[-1] < MIN_SILENCE_MS
+
+
+def _on_time(name: str, memory: WorkerMemory, now_ms: int, *, once: bool) -> WorkerVerdict:
+    health = WorkHealth(name, WorkKind.WORKER, service=name, succeeded_ms=memory.progress_ms)
+    if _is_erring(memory, now_ms - MIN_SILENCE_MS, now_ms):
+        detail = f"keeps logging {memory.error}"
+        # A running instance compares the errors with their usual rate.
+        finding = CheckFinding(
+            check=WORKER_STALLED.id,
+            severity=FindingSeverity.WARNING if once else FindingSeverity.INFO,
+            object=CheckedObject("service", name),
+            service=name,
+            summary=f"The worker {name} {detail}.",
+        )
+        regular = (it.last_ms for it in memory.rhythms.values() if it.is_regular)
+        health = replace(health, detail=detail, succeeded_ms=min(regular, default=0))
+        return WorkerVerdict(memory, health, finding)
+    if gaps := [it.gap_ms for it in memory.rhythms.values() if it.is_regular]:
+        detail = f"logs about every {_period(min(gaps))}"
+        return WorkerVerdict(memory, replace(health, state=Availability.UP, detail=detail))
+    detail = f"progress not checked: its log has no regular line; {HEARTBEAT_OFFER}"
+    return WorkerVerdict(memory, replace(health, detail=detail))
+
+
+def _reason(
+    memory: WorkerMemory, late: Rhythm, situation: WorkerSituation, now_ms: int, *, once: bool
+) -> str:
+    """Return the evidence that a silence is a stall, as a clause."""
+    starts = (situation.started_ms, *(at_ms for _, at_ms in situation.servers))
+    if now_ms - max(starts) < MIN_SILENCE_MS and memory.stalled_ms != late.last_ms:
+        return ""
+    # Errors that began long before or after the silence are another matter.
+    is_instead = abs(memory.erring_ms - late.last_ms) < late.limit_ms
+    if is_instead and _is_erring(memory, late.last_ms, now_ms):
+        return f"keeps logging {memory.error}"
+    if situation.has_queue:
+        return ""
+    wait, is_still = situation.wait, once or now_ms - memory.activity[1] >= BLOCKED_MS
+    # An idle consumer waits for its broker, or for a long poll.
+    if (
+        wait
+        and is_still
+        and not (
+            wait.is_socket
+            and (situation.waits_for_store or not late.is_steady or _is_usual(memory, late, now_ms))
+        )
+    ):
+        return wait.clause
+    for server, at_ms in situation.servers:
+        if situation.started_ms < late.last_ms <= at_ms < late.last_ms + late.gap_ms + RESTART_MS:
+            return f"has been silent since {server} restarted, and may not have subscribed again"
+    return ""
+
+
+def _is_usual(memory: WorkerMemory, late: Rhythm, now_ms: int) -> bool:
+    """Check whether the worker has paused for about as long at this time of day, or twice at any."""
+    like = [
+        at_ms for at_ms, length_ms in memory.pauses if 2 * (now_ms - late.last_ms) < 3 * length_ms
+    ]
+    offsets = ((late.last_ms - it + SAME_TIME_MS) % DAY_MS for it in like)
+    is_short = now_ms - late.last_ms < SAME_TIME_MS
+    brief = [it for it in memory.pauses if it[0] in like and it[1] < SAME_TIME_MS]
+    return (is_short and len(brief) > 1) or any(it <= 2 * SAME_TIME_MS for it in offsets)
+
+
+def _period(gap_ms: int) -> str:
+    return duration(gap_ms + 500) if gap_ms >= 1_500 else "second"
+
+
+def _finding(
+    name: str, severity: FindingSeverity, late: Rhythm, reason: str, now_ms: int
+) -> CheckFinding:
+    silent_ms = now_ms - late.last_ms
+    return CheckFinding(
+        check=WORKER_STALLED.id,
+        severity=severity,
+        object=CheckedObject("service", name),
+        service=name,
+        summary=f"The worker {name} has logged no progress for {duration(silent_ms)}. {reason}",
+        details=(f"It used to log the same line about every {_period(late.gap_ms)}.",),
+        value=silent_ms // 1_000,
+        limit=late.limit_ms // 1_000,
+    )

@@ -1,0 +1,91 @@
+"""``inspect`` explains the jobs of a real cron and a real systemd, and a worker that hangs."""
+
+import json
+import lzma
+import os
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.fleet.systemd_machine import systemd_machine
+
+REPOSITORY = Path(__file__).parents[2]
+CRON = REPOSITORY / "build/tools/cron"
+pytestmark = [
+    pytest.mark.fleet,
+    pytest.mark.orchestrator,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(
+        os.geteuid() or not CRON.exists(), reason="needs root and `make full-tools`"
+    ),
+]
+SETUP = r"""
+cp "$1/usr/sbin/cron" /usr/sbin/; cp "$1/etc/pam.d/cron" /etc/pam.d/
+sed -i /pam_loginuid/d /etc/pam.d/cron
+mkdir -p /etc/cron.d /var/spool/cron/crontabs /srv/out; cd /srv
+script() { printf '#!/bin/sh\n%s\n' "$2" >"$1"; chmod +x "$1"; }
+entry() { printf '* * * * * %s\n' "$2" >"/etc/cron.d/$1"; }
+timer() {
+  printf '[Unit]\nDefaultDependencies=no\n[Service]\nType=oneshot\nExecStart=%s\n%s\n' "$2" "${3:-}" >"/etc/systemd/system/$1.service"
+  printf '[Unit]\nDefaultDependencies=no\n[Timer]\nOnCalendar=*:*:0/15\nAccuracySec=1s\n' >"/etc/systemd/system/$1.timer"
+  systemctl daemon-reload; systemctl start "$1.timer"
+}
+script good 'seq 999 >/srv/out/good-$(date +%s).csv'; entry good 'root /srv/good --password=made-up-4471'
+script empty 'cat /srv/gone | gzip >/srv/out/db-$(date +%s).sql.gz; echo finished'
+entry empty 'root /srv/empty >>/var/log/empty.log 2>&1'
+script locked '[ -e /run/x.lock ] && exit; touch /run/x.lock; rm /run/x.lock'; entry locked 'root /srv/locked'
+touch -d '1 hour ago' /run/x.lock
+entry tagged 'root no-such-tool 2>&1 | logger -t tagged'
+entry dotted.sh 'root true'
+entry silent 'root true'
+echo 'Error: made-up-4471' >private.log; chmod 600 private.log; touch -d tomorrow private.log
+entry curious 'nobody true >>/srv/private.log'
+timer fine /bin/true; timer broken '/bin/cat /srv/missing'; timer once /bin/true RemainAfterExit=yes
+systemd-run --unit=cron -p DefaultDependencies=no /usr/sbin/cron -f
+mkfifo pipe; script poller 'for i in $(seq 25); do echo "polled $i"; sleep 1; done; cat /srv/pipe'
+printf '[Service]\nExecStart=/srv/poller\n' >/etc/systemd/system/poller.service
+systemctl daemon-reload; systemctl start poller
+"""
+EXPECTED = {
+    "good": "wrote 3.8 KiB",
+    "empty": "/srv/gone: No such file",
+    "locked": "/run/x.lock is stale",
+    "tagged": "no-such-tool: not found",
+    "dotted.sh": "name has a dot",
+    "silent": "not checked",
+    "curious": "not checked",
+    "fine": "succeeded",
+    "broken": "/srv/missing: No such file",
+    "once": "RemainAfterExit",
+    "poller": "named pipe",
+}
+
+
+def test_each_job_is_explained_without_history_and_the_result_replays(tmp_path):
+    with systemd_machine(tmp_path) as machine:
+
+        def inspect(*options):
+            command = (sys.executable, str(REPOSITORY / "main.py"), "inspect", "--json", *options)
+            return json.loads(machine.run("sh", "-c", '"$@"; true', "sh", *command))
+
+        machine.run("sh", "-ec", SETUP, "sh", str(CRON))
+        recording, deadline_s = tmp_path / "r.json.xz", time.monotonic() + 300
+        while True:
+            time.sleep(60 - (time.time() - 6) % 60)  # cron starts its jobs at each full minute.
+            recording.unlink(missing_ok=True)
+            found = inspect("--record", str(recording))
+            texts = {it["name"]: it["detail"] for it in found["work"]}
+            texts |= {it["object"]["name"]: it["summary"] for it in found["findings"]}
+            wrong = {
+                name: texts.get(name)
+                for name, it in EXPECTED.items()
+                if it not in texts.get(name, "")
+            }
+            if not wrong or time.monotonic() > deadline_s:
+                break
+        assert wrong == {}
+        assert b"made-up-4471" not in lzma.decompress(recording.read_bytes())
+        replayed = inspect("--replay", str(recording))
+        assert [it["state"] for it in replayed["work"]] == [it["state"] for it in found["work"]]

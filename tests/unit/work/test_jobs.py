@@ -1,0 +1,160 @@
+"""A job fails in four ways, and pages only with evidence."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.checks.model import FindingSeverity
+from engine.topology.health import Availability
+from engine.work.jobs import JobMemory, judge_job
+from engine.work.model import MAX_RUNS, JobLock, JobReading, JobRun, ScheduledJob, Wait, WrittenFile
+from engine.work.scripts import expanded, mentions_in, program_of
+
+HOUR = 3_600_000
+INFO, WARNING, CRITICAL = FindingSeverity
+
+
+class Backup:
+    """An hourly job that is judged after each run."""
+
+    def __init__(self, good_runs=3, **fields):
+        self.job = ScheduledJob(
+            name="backup", origin="t:1", schedule="@hourly", period_ms=HOUR, **fields
+        )
+        self.now, self.memory, self.files = 1_000 * HOUR, JobMemory(), ()
+        for _ in range(good_runs):
+            assert self.run(50_000).finding is None
+
+    def run(self, size=None, lock=None, **fields):
+        self.now += HOUR
+        run = JobRun(started_ms=self.now, ended_ms=self.now + 5_000, **fields)
+        self.job = replace(self.job, runs=(*self.job.runs, run)[-MAX_RUNS:])
+        if size is not None:
+            file = WrittenFile(self.now + 900, size, f"/b/db-{self.now}.sql.gz")
+            self.files = (*self.files[-6:], file)
+        return self.judge(lock=lock)
+
+    def judge(self, after_ms=6_000, **fields):
+        reading = JobReading(job=self.job, files=self.files, **fields)
+        verdict = judge_job(reading, self.memory, self.now + after_ms)
+        self.memory = verdict.memory
+        return verdict
+
+
+def outcome(verdict):
+    return verdict.finding and (verdict.finding.check, verdict.finding.severity)
+
+
+def test_a_repeated_failure_pages_with_the_jobs_own_error():
+    job, lines = Backup(), ("Traceback (most recent call last):", '  File "x"', "KeyError: 'id'")
+    good_ms = job.judge().health.succeeded_ms
+    assert outcome(job.run(lines=lines)) == ("job.failed", WARNING)
+    second = job.run(lines=lines)
+    assert outcome(second) == ("job.failed", CRITICAL)
+    assert "KeyError" in second.finding.summary
+    assert second.health.succeeded_ms == good_ms
+    assert job.run(50_000).health.state is Availability.UP
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ("Removed 3 invalid sessions",),
+        ("done, 0 errors",),
+        ("ERROR row 5 skipped", "Done"),
+        ("sent 4, failed: 0",),
+        ("WARNING could not lower the priority",),
+    ],
+)
+def test_harmless_output_is_no_failure(lines):
+    assert Backup().run(50_000, lines=lines).finding is None
+
+
+@pytest.mark.parametrize(
+    ("good_runs", "is_packaged", "severity"), [(0, False, WARNING), (3, True, INFO)]
+)
+def test_a_packaged_job_or_one_that_never_worked_pages_nobody(good_runs, is_packaged, severity):
+    job = Backup(good_runs, is_packaged=is_packaged)
+    assert {outcome(job.run(failure="exit code 1")) for _ in range(5)} == {("job.failed", severity)}
+
+
+def test_a_job_without_any_evidence_is_not_called_healthy():
+    health = Backup(0).run().health
+    assert (health.state, health.succeeded_ms) == (Availability.UNKNOWN, 0)
+    assert "heartbeat" in health.detail
+
+
+def test_empty_backups_never_become_normal():
+    job = Backup()
+    job.run(20, failure="")
+    assert {outcome(job.run(20, failure="")) for _ in range(200)} == {("job.output", CRITICAL)}
+
+
+def test_an_empty_backup_is_found_without_history():
+    job = Backup()
+    job.run(20, lines=("pg_dump: error: no such database", "finished"))
+    job.memory = JobMemory()
+    assert "pg_dump: error" in job.judge().finding.summary
+
+
+def test_a_smaller_file_without_an_error_only_warns():
+    job = Backup()
+    assert job.run(30_000).finding is None
+    assert {outcome(job.run(900)) for _ in range(5)} == {("job.output", WARNING)}
+
+
+def test_a_stale_lock_explains_missing_output_and_is_not_learned():
+    job = Backup()
+    lock = JobLock("/run/b.lock", job.now + HOUR // 2)
+    found = [job.run(lock=lock, lines=("already running",)) for _ in range(4)][-1]
+    assert outcome(found) == ("job.output", CRITICAL)
+    assert lock.path in found.finding.summary
+    job.judge()  # Somebody has removed the lock.
+    job.run(50_000)
+    assert outcome(job.run()) == ("job.output", WARNING)
+
+
+def test_a_job_that_has_nothing_to_write_at_night_warns_only_in_the_first_night():
+    job = Backup()
+    assert {outcome(job.run()) for _ in range(8)} == {("job.output", WARNING)}
+    job.run(50_000)
+    assert {outcome(job.run()) for _ in range(9)} == {None}
+
+
+def test_a_long_run_pages_only_once_it_is_blocked():
+    job, wait = Backup(), Wait("waits for a response from 192.0.2.1:22", is_socket=True)
+    assert job.run(pid=7).finding is None
+    assert outcome(job.judge(3 * HOUR, wait=wait, activity=1)) == ("job.unfinished", WARNING)
+    assert outcome(job.judge(4 * HOUR, wait=wait, activity=2)) == ("job.unfinished", WARNING)
+    assert outcome(job.judge(5 * HOUR, wait=wait, activity=2)) == ("job.unfinished", CRITICAL)
+
+
+def test_an_entry_that_keeps_a_daemon_running_is_no_problem():
+    job = Backup(0)
+    job.run(pid=7)
+    assert {outcome(job.run()) for _ in range(5)} == {None}
+
+
+@pytest.mark.parametrize(
+    ("command", "program"),
+    [
+        ("cd /srv && nice -n 5 /srv/venv/bin/python manage.py clear >>x.log", "manage.py"),
+        ("PGPASSWORD=x flock -n /run/a.lock /opt/sync 2>&1 | logger", "/opt/sync"),
+        ("test -x /a || { /b; }", "/b"),
+    ],
+)
+def test_the_program_is_found_behind_its_wrappers(command, program):
+    assert program_of(command) == program
+
+
+def test_a_script_names_its_output_its_log_and_its_lock():
+    script = 'D=${D:-/b}\nL=/run/x.lock\ndump >"$D/db-$(date +%F).sql"\nrm $L\n# /old\n'
+    found = mentions_in("x >>out.log 2>&1", expanded(script, {}), "/srv")
+    assert "/b/db-*.sql" in found.paths
+    assert "/old" not in found.paths
+    assert (found.logs, found.locks, found.removes_lock) == (
+        ("/srv/out.log",),
+        ("/run/x.lock",),
+        True,
+    )
+    assert found.names_file("/b/db-2027-01-02.sql.gz")
+    assert not found.names_file("/b/photos-2027.tar")

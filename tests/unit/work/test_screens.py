@@ -1,0 +1,46 @@
+"""Each screen shows the last success, the backlog and the next run."""
+
+import pytest
+
+from controlroom.console.draw.work import work_lines
+from engine.checks.model import CheckReport
+from engine.incidents.views.status_report import status_lines
+from engine.incidents.views.work import work_rows
+from engine.stream.state import Health, ScreenState
+from engine.topology.health import Availability, WorkHealth, WorkKind
+from engine.web.map_cards import work_card
+
+NOW = 10**12
+WORK = (
+    WorkHealth(
+        "<backup>",
+        WorkKind.JOB,
+        Availability.DOWN,
+        succeeded_ms=NOW - 180_000,
+        next_ms=NOW + 7_200_000,
+    ),
+    WorkHealth("mail", WorkKind.QUEUE, Availability.UP, backlog=1_234),
+    WorkHealth("fstrim", WorkKind.JOB, is_packaged=True),
+)
+
+
+def state(current=("",)):
+    rows = work_rows({"": CheckReport(at_ms=NOW, work=WORK)}, current)
+    return ScreenState(at_ms=NOW, work={it.key: it for it in rows})
+
+
+@pytest.mark.parametrize(
+    "render", [lambda it: list(status_lines(it)), lambda it: work_lines(it, 78), work_card]
+)
+def test_a_screen_shows_the_figures_of_the_users_own_work(render):
+    shown = str(render(state()))
+    assert [it for it in ("failing", "3 min ago", "in 2 h", "1,234") if it not in shown] == []
+    assert "fstrim" not in shown
+
+
+def test_a_name_stays_text_in_the_page():
+    assert "&lt;backup&gt;" in work_card(state())
+
+
+def test_stale_results_are_unknown():
+    assert {(it.health, it.backlog) for it in state(()).work.values()} == {(Health.UNKNOWN, None)}
