@@ -24,7 +24,7 @@ pivot_root . old
 umount -l /old
 export LC_ALL=C.UTF-8
 # The image masks systemd-tmpfiles, which would create these.
-install -d -o postgres -g postgres -m 2775 /run/postgresql
+[ ! -d /etc/postgresql ] || install -d -o postgres -g postgres -m 2775 /run/postgresql
 [ ! -d /etc/php ] || install -d -o www-data -g www-data /run/php
 if [ ! -e /etc/prepared ]; then
   rm -f /etc/{machine-id,resolv.conf,fstab}
