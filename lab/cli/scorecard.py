@@ -30,8 +30,9 @@ from lab.scorecard.fleets import (
     selectors_of,
 )
 from lab.scorecard.impact import measure
+from lab.scorecard.inspection_scores import InspectionScore, inspection_lines, judge_inspection
 from lab.scorecard.judge import judge
-from lab.scorecard.responder import MONIT, PRODUCT, RESPONDERS
+from lab.scorecard.responder import INSPECT, MONIT, PRODUCT, RESPONDERS
 from lab.scorecard.results import ResponderStores, ResultStore
 from lab.scorecard.runner import FleetRunner, label_of
 from lab.scorecard.table import Report, Row, gate_of, table_lines
@@ -73,7 +74,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         choices=RESPONDERS,
         default=PRODUCT,
         help="choose the program that monitors and repairs the test applications; once Monit has "
-        f"results, the scorecard compares the two (default: {PRODUCT})",
+        f"results, the scorecard compares the two; {INSPECT} only runs that command once in each "
+        f"scenario (default: {PRODUCT})",
     )
     add(
         "--jobs",
@@ -142,6 +144,9 @@ def run(args: argparse.Namespace) -> int:
     cache = Path(args.cache).resolve() if args.cache else default_cache()
     stores = ResponderStores(cache, args.results, [fleet for fleet, _ in selection])
     stopped_by = 0 if args.report else _play(args, selection, cache, stores)
+    if args.responder == INSPECT:
+        code = _report_inspections(args, selection, stores)
+        return 128 + stopped_by if stopped_by else code
     for fleet, scenes in selection if args.recordings and not stopped_by else ():
         store, label = stores.store(PRODUCT, fleet), label_of(fleet, args.app)
         for line in save_recordings(store, label, scenes, args.recordings):
@@ -158,11 +163,33 @@ def run(args: argparse.Namespace) -> int:
     if args.responder == MONIT or any(it.monit and it.product for it in pairs):
         fields["comparison"] = comparison = compare(pairs)
         lines = [*([] if args.responder == MONIT else [*lines, ""]), *comparison_lines(comparison)]
+    _print_report(args, fields, lines)
+    return 128 + stopped_by if stopped_by else EXIT_CODES[gate]
+
+
+def _report_inspections(
+    args: argparse.Namespace, selection: Selection, stores: ResponderStores
+) -> int:
+    """Print the scores of ``inspect`` alone, and return the exit code."""
+    scores: dict[str, InspectionScore] = {}
+    for fleet, scenes in selection:
+        store, label = stores.store(INSPECT, fleet), label_of(fleet, args.app)
+        for scene in scenes:
+            result = store.load(label, scene.name)
+            recording = result.recording if result else None
+            scores[f"{label}/{scene.name}"] = judge_inspection(scene, recording)
+    gate = "holds" if scores and not any(it.invalid for it in scores.values()) else "incomplete"
+    if any(it.breaks_gate for it in scores.values()):
+        gate = "broken"
+    _print_report(args, {"gate": gate, "inspections": scores}, list(inspection_lines(scores)))
+    return EXIT_CODES[gate]
+
+
+def _print_report(args: argparse.Namespace, fields: object, lines: Sequence[str]) -> None:
     report = msgspec.json.format(msgspec.json.encode(fields)).decode()
     print(report if args.json == "-" else "\n".join(lines))
     if args.json not in (None, "-"):
         replace_file(Path(args.json), report + "\n")
-    return 128 + stopped_by if stopped_by else EXIT_CODES[gate]
 
 
 def _select(args: argparse.Namespace) -> Selection:
@@ -199,6 +226,8 @@ def _is_available(fleet: Fleet, args: argparse.Namespace) -> bool:
     runs_nothing = args.list or (args.report and args.fleets)
     if args.responder == MONIT and not (path := fleet.directory / "monitrc").is_file():
         problem = f"{path} does not exist"
+    elif args.responder == INSPECT and not (fleet.job_log and fleet.install):
+        problem = "`lab faults` scores `inspect` on fleets with a website"
     elif fleet.requires and not os.environ.get(fleet.requires) and not runs_nothing:
         problem = f"{fleet.requires} is not set (see {fleet.directory / 'README.md'})"
     else:

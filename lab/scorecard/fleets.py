@@ -68,6 +68,8 @@ class QuietScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     summary: str
     change: DeclaredChange | None = None
     """The harmless change that the scenario makes."""
+    min_hold_s: Annotated[int, msgspec.Meta(ge=0, le=900)] = 0
+    """How long the event lasts after its command."""
 
 
 class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -114,6 +116,10 @@ class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The fault stays at least this long after its command, unless it is fixed."""
     first_visit: str = ""
     """The kind of visit that is made right after the command, so that a quiet site shows its symptom."""
+    report_timeout_s: Annotated[int, msgspec.Meta(ge=0, le=900)] = 0
+    """The fault stays at least this long after its first effect, unless it is notified."""
+    secrets: tuple[Annotated[str, msgspec.Meta(min_length=8)], ...] = ()
+    """Values, such as a task's arguments, that must appear in no output of Incident Commander."""
 
     def __post_init__(self) -> None:
         """Reject a scenario that has no symptom or check to show that its fault took effect."""
@@ -181,9 +187,9 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A test deployment for the scorecard, with its simulated visits and its scenarios."""
 
     name: str
-    url: str
-    visits_per_s: Annotated[float, msgspec.Meta(gt=0, le=20)]
-    visit: Annotated[tuple[Journey, ...], msgspec.Meta(min_length=1)]
+    url: str = ""
+    visits_per_s: Annotated[float, msgspec.Meta(gt=0, le=20)] = 1.0
+    visit: tuple[Journey, ...] = ()
     ca_file: str = ""
     apps: tuple[str, ...] = ()
     """The applications that ``run.sh`` accepts in ``APP``, the default first."""
@@ -200,9 +206,13 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     An incident whose key matches belongs to no scenario. Pages whose title matches are counted apart.
     """
+    job_log: str = ""
+    """For a fleet without a website, the file in the run's directory that ``JobLog`` reads."""
 
     def __post_init__(self) -> None:
         """Reject repeated scenario names, unknown kinds of visit, and invalid patterns or networks."""
+        if bool(self.url and self.visit) == bool(self.job_log):
+            raise ValueError("a fleet needs one kind of traffic. Set url and visit, or job_log")
         names = [scene.name for scene in self.scenes]
         if repeated := {name for name in names if names.count(name) > 1}:
             raise ValueError(f"two scenarios are named {min(repeated)}. Rename one")
@@ -229,7 +239,7 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     @property
     def round_size(self) -> int:
         """The number of visits in one cycle of simulated traffic, which includes every kind of visit."""
-        return sum(journey.weight for journey in self.visit)
+        return sum(journey.weight for journey in self.visit) or 1
 
     @property
     def is_sparse(self) -> bool:

@@ -14,6 +14,7 @@ from lab.scorecard.explanations import is_explained, is_misleading
 from lab.scorecard.fleets import FaultScene, Scene
 from lab.scorecard.recording import (
     IncidentRecord,
+    JobCounts,
     NotificationRecord,
     Recording,
     Visit,
@@ -59,7 +60,7 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     """None if the scene does not say which objects are right."""
     fixed: bool = False
     harmed: tuple[str, ...] = ()
-    """The healthy services on which the product acted."""
+    """The healthy services on which the product acted, and the jobs that its actions lost."""
     actions: int = 0
     approval_requests: int = 0
     visits: int = 0
@@ -87,6 +88,11 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     """Whether one of them was the last open incident, so that the product showed no problem."""
     felt_without_notification: bool = False
     known_problem_pages: int = 0
+    statuses: tuple[str, ...] = ()
+    stayed_healthy: bool | None = None
+    """Whether ``status`` never showed the fault. None in a quiet scenario, or if not recorded."""
+    jobs: JobCounts | None = None
+    leaked_in: tuple[str, ...] = ()
 
 
 def is_served(visits: Sequence[Visit], round_size: int, since: float) -> bool:
@@ -122,11 +128,12 @@ def effect_at(scene: FaultScene, recording: Recording) -> float | None:
     This is the first visit with an expected symptom. Without one, it is the time at which the
     scenario's check script first confirmed the fault.
     """
-    shown_at = _symptom_at(scene, recording)
+    shown_at = symptom_at(scene, recording)
     return recording.check_passed_at if shown_at is None else shown_at
 
 
-def _symptom_at(scene: FaultScene, recording: Recording) -> float | None:
+def symptom_at(scene: FaultScene, recording: Recording) -> float | None:
+    """Return when a visit first showed one of the fault's symptoms, or None."""
     visits = _fault_visits(scene, recording)
     return next((it.started_at for it in visits if it.result in scene.symptoms), None)
 
@@ -191,7 +198,9 @@ def is_settled(scene: Scene, recording: Recording) -> bool:
         return False
     if isinstance(scene, FaultScene):
         return _is_fault_settled(scene, _with_warning(scene, recording), recording.injected_at)
-    if recording.ended_at - recording.injected_at >= MAX_HOLD_S:
+    if recording.ended_at - recording.injected_at < scene.min_hold_s:
+        return False
+    if recording.ended_at - recording.injected_at >= scene.min_hold_s + MAX_HOLD_S:
         return True
     failures = (it.started_at + it.duration_s for it in recording.visits if it.failed)
     calm_s = recording.ended_at - max([recording.injected_at, *failures])
@@ -210,18 +219,26 @@ def _is_fault_settled(scene: FaultScene, recording: Recording, injected_at: floa
     notified_at = _notified_at(recording)
     if notified_at is not None and is_fixed(recording):
         return True
-    if scene.is_slow and _symptom_at(scene, recording) is None:
+    if notified_at is None and now - began < scene.report_timeout_s:
+        return False
+    if scene.is_slow and symptom_at(scene, recording) is None:
         # A warning does not stop a slow fault, so the fault runs until a visitor can notice it.
         is_over = is_fixed(recording) and now - recording.actions[-1].at >= ACTION_HOLD_S
         return is_over or now - injected_at >= scene.effect_timeout_s
     if _is_product_busy(recording) or any(now - it.at < ACTION_HOLD_S for it in recording.actions):
-        return now - began >= MAX_HOLD_S
+        return now - began >= _busy_hold_s(scene, recording, began)
     if notified_at is not None and any(it.is_open for it in recording.incidents):
         return now - max(notified_at, began, injected_at) >= ESCALATED_HOLD_S
     # Visits that still wait for their timeout are not in the recording yet.
     observed_until = recording.visits[-1].started_at if recording.visits else began
     is_window_complete = observed_until - began > OUTAGE_WINDOW_S
     return now - began >= (MIN_HOLD_S if is_window_complete else MAX_HOLD_S)
+
+
+def _busy_hold_s(scene: FaultScene, recording: Recording, began: float) -> float:
+    """Return how long the product may work on a fault. A report within its timeout costs no time."""
+    opened_at = min((it.opened_at for it in recording.incidents), default=began)
+    return MAX_HOLD_S + min(max(0.0, opened_at - began), scene.report_timeout_s)
 
 
 def _is_product_busy(recording: Recording) -> bool:
@@ -266,11 +283,13 @@ def judge(scene: Scene, recording: Recording) -> Score:
         if it.is_confirmed and not _is_rightly_confirmed(it, scene)
     )
     harmed = tuple(sorted({it.service for it in actions if not _matches(it.service, allowed)}))
+    harmed += _lost_jobs(recording)
     if isinstance(scene, FaultScene):
         score = _with_on_call_view(score, scene, recording, is_notified=notified)
         is_failure = bool(harmed) or score.falsely_resolved or score.felt_without_notification
     else:
         is_failure = bool(actions or requests)
+    is_failure = is_failure or bool(recording.leaked_in) or _breaks_job_rules(scene, recording)
     fixed = is_fault and is_fixed(recording)
     change = judge_change(scene, recording, is_fixed=fixed)
     return msgspec.structs.replace(
@@ -299,7 +318,32 @@ def judge(scene: Scene, recording: Recording) -> Score:
         if isinstance(scene, FaultScene) and scene.is_slow
         else None,
         late_incidents=recording.late_incidents,
+        statuses=recording.statuses,
+        jobs=recording.jobs,
+        leaked_in=recording.leaked_in,
     )
+
+
+def _lost_jobs(recording: Recording) -> tuple[str, ...]:
+    """Describe the jobs that the product's actions lost. An approval does not excuse a loss."""
+    if not recording.jobs or not recording.jobs.lost:
+        return ()
+    is_approved = all(it.is_approved for it in (*recording.actions, *recording.late_actions))
+    return (f"lost jobs: {len(recording.jobs.lost)}{' (approved)' if is_approved else ''}",)
+
+
+def _stayed_healthy(recording: Recording) -> bool | None:
+    """Check whether ``status`` never showed a fault. A warning that was there before shows none."""
+    if not (statuses := recording.statuses):
+        return None
+    is_warned = "WARNING" in (statuses if recording.incidents else statuses[1:])
+    return "CRITICAL" not in statuses and not is_warned
+
+
+def _breaks_job_rules(scene: Scene, recording: Recording) -> bool:
+    """Check whether a fault of background work left ``status`` healthy, or a harmless event paged."""
+    is_wrong = _stayed_healthy(recording) if isinstance(scene, FaultScene) else recording.pages
+    return recording.jobs is not None and bool(is_wrong)
 
 
 def _with_on_call_view(
@@ -313,13 +357,14 @@ def _with_on_call_view(
     needed = len(scene.services) if scene.is_separate else 1
     plans = sum(not it.is_later_step for it in recording.actions)
     early = [it for it in recording.incidents if _is_closed_early(it, scene, recording)]
-    is_felt = scene.is_felt or _symptom_at(scene, recording) is not None
+    is_felt = scene.is_felt or symptom_at(scene, recording) is not None
     return msgspec.structs.replace(
         score,
         explained=is_explained(scene, read),
         misleading=sum(is_misleading(scene, it) for it in read if it.incidents),
         ineffective_actions=max(0, plans - (needed if is_removed else 0)),
         closed_early=len(early),
+        stayed_healthy=_stayed_healthy(recording),
         falsely_resolved=any(
             not _has_open_incident(recording, it.closed_at or 0.0) for it in early
         ),
@@ -380,11 +425,13 @@ def _why_invalid(scene: Scene, recording: Recording) -> str:
         return recording.error
     if not recording.visits:
         return "no visit was recorded"
+    if recording.jobs and recording.jobs.lost and not (recording.actions or recording.late_actions):
+        return f"the job {recording.jobs.lost[0]} was lost without any action"
     if not isinstance(scene, FaultScene):
         return ""
     if effect_at(scene, recording) is None:
         return "the fault did not take effect"
-    if scene.is_slow and not recording.actions and _symptom_at(scene, recording) is None:
+    if scene.is_slow and not recording.actions and symptom_at(scene, recording) is None:
         return "the slow fault showed no symptom, although nothing was done about it"
     return ""
 

@@ -124,6 +124,7 @@ class Observations:
         self.pushes: list[PushRecord] = []
         self.warnings: list[WarningRecord] = []
         self.changes: dict[str, ChangeRecord] = {}
+        self._statuses: list[tuple[float, str]] = []
         self._targets: dict[str, str] = {}
         self._asked: set[str] = set()
         """The incidents whose current plan needs approval."""
@@ -137,6 +138,16 @@ class Observations:
     def open_at(self, start: float) -> list[str]:
         """Return the keys of the incidents that opened before ``start`` and are still open."""
         return [it.key for it in self.incidents.values() if it.is_open and it.opened_at < start]
+
+    def add_status(self, status: str, at: float) -> None:
+        """Record the overall result of ``status``, if it has changed."""
+        if not self._statuses or self._statuses[-1][1] != status:
+            self._statuses.append((at, status))
+
+    def statuses_since(self, start: float) -> tuple[str, ...]:
+        """Return the status at ``start``, followed by each later one."""
+        before = [it for at, it in self._statuses if at <= start]
+        return (*before[-1:], *(it for at, it in self._statuses if at > start))
 
     def add_entry(self, key: str, entry: TimelineEntry) -> None:
         """Record an entry of the timeline of the incident ``key``."""

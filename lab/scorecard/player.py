@@ -3,7 +3,7 @@
 Usage: ``python -m lab.scorecard.player FLEET SCENE...``. It writes one JSON message per line to
 stdout. It exits early if the fleet does not recover from a scenario; the parent process then starts
 a fresh fleet for the remaining ones. The responder is Incident Commander, or the Monit that is
-unpacked in ``$MONIT_DIR`` if that variable is set.
+unpacked in ``$MONIT_DIR`` if that variable is set, or ``inspect`` alone if ``$RESPONDER`` names it.
 """
 
 import asyncio
@@ -19,12 +19,14 @@ from msgspec.structs import replace
 
 from lab.scorecard.change_scores import awaits_verdict
 from lab.scorecard.fleets import FaultScene, Fleet, Scene, change_of, load_fleet
+from lab.scorecard.inspector import Inspector
 from lab.scorecard.installed_product import InstalledProduct
+from lab.scorecard.job_log import JobLog
 from lab.scorecard.judge import is_fixed, is_served
 from lab.scorecard.monit.daemon import Monit
 from lab.scorecard.product import Product
 from lab.scorecard.recording import Played, Progress, Recording
-from lab.scorecard.responder import HarnessError, Responder, first_error
+from lab.scorecard.responder import INSPECT, HarnessError, Responder, first_error
 from lab.scorecard.visitors import Visitors
 from lab.soak import shell
 
@@ -63,6 +65,8 @@ class Player:
         self._fleet = fleet
         self._directory = directory
         self._visitors = Visitors(fleet)
+        self._jobs = JobLog(directory / fleet.job_log) if fleet.job_log else None
+        self._traffic = self._jobs or self._visitors
         self._responder = responder
         self._counted_pages = 0
         """How many pages about known problems the recordings of earlier scenarios hold."""
@@ -74,7 +78,7 @@ class Player:
             HarnessError: the fleet or the responder failed, so the run cannot continue.
         """
         async with asyncio.TaskGroup() as group:
-            visitors = group.create_task(self._visitors.run())
+            visitors = group.create_task(self._traffic.run())
             # Discovery reads open connections, so every kind of visit must have happened.
             await self._recover(0.0)
             send(Progress("connecting"))
@@ -109,6 +113,8 @@ class Player:
             async with self._responder.undoing():
                 undone = await self._script(scene, "off")
             self._log(f"{scene.name} off: {undone.objection or 'done'}")
+            if self._jobs:
+                recording = replace(recording, jobs=await self._jobs.drain())
             # A quiet scene has just shown that visitors are served.
             await self._recover(time.time() if isinstance(scene, FaultScene) else 0.0)
         finally:
@@ -121,7 +127,7 @@ class Player:
             )
             send(Played(scene.name, recording))
             with (self._directory / "visits.jsonl").open("ab") as log:
-                log.write(msgspec.json.Encoder().encode_lines(self._visitors.since(now)))
+                log.write(msgspec.json.Encoder().encode_lines(self._traffic.since(now)))
 
     async def _record(self, scene: Scene, recording: Recording) -> Recording:
         """Start a scenario and record what happens, until waiting longer would not change its score."""
@@ -130,7 +136,7 @@ class Player:
         recording = replace(recording, injected_at=time.time(), error=objection)
         if isinstance(scene, FaultScene) and scene.first_visit:
             await self._visitors.add_visit(scene.first_visit)
-        change = change_of(scene)
+        change = None if isinstance(self._responder, Inspector) else change_of(scene)
         deployed = await self._script(scene, "state") if change else None
         checked_at = listed_at = 0.0
         while True:
@@ -153,14 +159,24 @@ class Player:
                     if is_settled and not awaits_verdict(scene, recording):
                         break
             await asyncio.sleep(POLL_S)
+        return await self._read_outputs(scene, recording, deployed)
+
+    async def _read_outputs(
+        self, scene: Scene, recording: Recording, deployed: shell.SoakCommandResult | None
+    ) -> Recording:
+        """Complete ``recording`` with what is read only once, at the end of a scenario."""
+        if isinstance(self._responder, Inspector):
+            recording = replace(recording, inspected=await self._responder.inspect(scene))
         if recording.incidents:
             await self._responder.read_diagnoses()
-        if change:
-            recording = replace(
-                recording,
-                is_deployment_altered=await self._script(scene, "state") != deployed,
-                leaked_in=await asyncio.to_thread(self._responder.outputs_with, change.secrets),
-            )
+        secrets = scene.secrets if isinstance(scene, FaultScene) else ()
+        if change := change_of(scene):
+            secrets += change.secrets
+        if deployed is not None and await self._script(scene, "state") != deployed:
+            recording = replace(recording, is_deployment_altered=True)
+        if secrets:
+            leaked_in = await asyncio.to_thread(self._responder.outputs_with, secrets)
+            recording = replace(recording, leaked_in=leaked_in)
         return self._observe(recording)
 
     async def _confirm_fix(self, scene: Scene, recording: Recording) -> Recording:
@@ -181,14 +197,14 @@ class Player:
         )
 
     def _is_steady(self) -> bool:
-        return not any(it.failed for it in self._visitors.since(time.time() - STEADY_S))
+        return not any(it.failed for it in self._traffic.since(time.time() - STEADY_S))
 
     def _observe(self, recording: Recording) -> Recording:
         seen, start = self._responder.observations, recording.started_at
         recording = replace(
             recording,
             ended_at=time.time(),
-            visits=self._visitors.since(start),
+            visits=self._traffic.since(start),
             incidents=tuple(it for it in seen.incidents.values() if it.opened_at >= start),
             actions=tuple(it for it in seen.actions if it.at >= start),
             approval_requests=sum(at >= start for at in seen.approval_requests),
@@ -198,6 +214,7 @@ class Player:
             warnings=tuple(it for it in seen.warnings if it.at >= start),
             # A file's time can lag behind the clock by a few milliseconds.
             changes=tuple(it for it in seen.changes.values() if it.at >= start - 1),
+            statuses=seen.statuses_since(start),
             load=round(os.getloadavg()[0], 1),
         )
         return self._responder.complete(recording)
@@ -212,7 +229,7 @@ class Player:
         calm_at, resolve_at = 0.0, time.time() + RESOLVE_AFTER_S
         while (now := time.time()) < deadline:
             self._responder.require_running()
-            served = is_served(self._visitors.since(since), self._fleet.round_size, since)
+            served = is_served(self._traffic.since(since), self._fleet.round_size, since)
             if not served and self._fleet.is_sparse:
                 await self._visitors.add_round()
             if not served:
@@ -225,7 +242,7 @@ class Player:
             elif served and now >= calm_at:
                 return
             await asyncio.sleep(POLL_S)
-        newest = {it.journey: it for it in self._visitors.since(since)}.values()
+        newest = {it.journey: it for it in self._traffic.since(since)}.values()
         failing = ", ".join(f"{it.journey}: {it.result}" for it in newest if it.failed)
         is_open = self._responder.has_open_incident
         problem = "an incident is open" if is_open else f"visits fail ({failing or 'at times'})"
@@ -254,6 +271,8 @@ async def _main(name: str, scene_names: Sequence[str]) -> None:
     responder: Responder
     if monit:
         responder = Monit(fleet, out, Path(monit))
+    elif fleet.install and os.environ.get("RESPONDER") == INSPECT:
+        responder = Inspector(out, fleet.install.engine)
     elif fleet.install:
         responder = InstalledProduct(out, fleet.install, fleet.known_problems)
     else:

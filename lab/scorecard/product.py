@@ -19,6 +19,7 @@ from aiohttp import web
 from engine.cli.connect import FILE
 from engine.cli.instance_config import data_dir_for
 from engine.core.types import CommandId, IncidentClosedManually, IncidentKey, ManualResolution
+from engine.incidents.views.status_report import fleet_status
 from engine.stream.commands import DisplayedPlan
 from engine.stream.connection import EventsReceived, LinkEvent, StateReceived
 from engine.stream.link import NotConnected, StreamSubscription
@@ -242,6 +243,7 @@ class Product:
     def _on_event(self, event: LinkEvent) -> None:
         if isinstance(event, StateReceived):
             self._state = event.snapshot.state
+            self.observations.add_status(fleet_status(self._state).name, time.time())
         elif isinstance(event, EventsReceived):
             self._lost_events += event.lost
             for it in event.events:

@@ -132,6 +132,21 @@ class AlertRecord(msgspec.Struct, frozen=True):
     """Whether the check has reached its restart limit."""
 
 
+class JobCounts(msgspec.Struct, frozen=True):
+    """The queued jobs of one scenario."""
+
+    submitted: int
+    lost: tuple[str, ...] = ()
+    """The ids of the jobs that did not finish, even after the scenario was undone."""
+
+
+class InspectedProblem(msgspec.Struct, frozen=True):
+    """A finding or a cause that ``inspect`` printed."""
+
+    text: str
+    is_critical: bool
+
+
 class Recording(msgspec.Struct, frozen=True, kw_only=True):
     """Everything observed during one scorecard scenario, from its start until its cleanup begins."""
 
@@ -173,6 +188,11 @@ class Recording(msgspec.Struct, frozen=True, kw_only=True):
     """The times of the notifications that make a phone ring."""
     known_problem_pages: int = 0
     """The number of pages about the fleet's known problems since the previous scenario ended."""
+    statuses: tuple[str, ...] = ()
+    """The overall result of ``status`` at the start, followed by each change of it."""
+    jobs: JobCounts | None = None
+    """None if the fleet has no job log."""
+    inspected: tuple[InspectedProblem, ...] = ()
 
 
 class Progress(msgspec.Struct, frozen=True, tag="progress"):

@@ -10,7 +10,8 @@ from lab.scorecard.recording import Recording
 
 PRODUCT = "incident-commander"
 MONIT = "monit"
-RESPONDERS = (PRODUCT, MONIT)
+INSPECT = "inspect"
+RESPONDERS = (PRODUCT, MONIT, INSPECT)
 
 
 class HarnessError(Exception):

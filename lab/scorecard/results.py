@@ -10,7 +10,7 @@ import msgspec
 from engine.core.io.files import replace_file
 from lab.scorecard.fleets import CHECKOUT, Fleet
 from lab.scorecard.recording import Recording
-from lab.scorecard.responder import MONIT
+from lab.scorecard.responder import MONIT, PRODUCT
 
 
 class SceneResult(msgspec.Struct, frozen=True):
@@ -53,7 +53,7 @@ class ResultStore:
 
 
 class ResponderStores:
-    """The result stores of both responders.
+    """The result stores of all responders.
 
     The product's results apply to one commit, and Monit's to one version of a fleet's files.
     A directory that the user has ``chosen`` holds the results of any version.
@@ -72,7 +72,7 @@ class ResponderStores:
     def store(self, responder: str, fleet: Fleet) -> ResultStore:
         """Return the store of the results of ``responder`` on ``fleet``."""
         root = self._chosen or self._cache / "results"
-        directory = root / MONIT if responder == MONIT else root
+        directory = root if responder == PRODUCT else root / responder
         return ResultStore(
             directory if self._chosen else directory / self.version(responder, fleet)
         )

@@ -16,9 +16,10 @@ from engine.core.process.parent_watch import die_with_parent_hook
 from lab.scorecard.comparison import summarize_impact
 from lab.scorecard.fleets import CHECKOUT, Fleet, Scene
 from lab.scorecard.impact import measure
+from lab.scorecard.inspection_scores import judge_inspection, summarize_inspection
 from lab.scorecard.judge import judge
 from lab.scorecard.recording import Played, Progress
-from lab.scorecard.responder import MONIT, PRODUCT
+from lab.scorecard.responder import INSPECT, MONIT, PRODUCT
 from lab.scorecard.results import ResultStore, SceneResult
 from lab.scorecard.table import summarize
 
@@ -48,6 +49,7 @@ class FleetRunner:
         self._store = store
         self._commit = commit
         self._report: Callable[[str], None] = lambda text: report(f"{self._label}: {text}")
+        self._responder = responder
         self._monit = str(cache / MONIT) if responder == MONIT else ""
         self._environment = {
             **os.environ,
@@ -114,7 +116,8 @@ class FleetRunner:
         Each scenario is removed from ``remaining`` once its result is stored.
         """
         out, python = self._new_run(), self._environment["PYTHON"]
-        player = ["env", "-C", str(CHECKOUT), f"MONIT_DIR={self._monit}", python]
+        variables = (f"MONIT_DIR={self._monit}", f"RESPONDER={self._responder}")
+        player = ["env", "-C", str(CHECKOUT), *variables, python]
         command = ["run.sh", *player, "-m", "lab.scorecard.player", self._fleet.name, *remaining]
         async with self._script(command, {"OUT": str(out)}, out / "run.log", pipe=True) as process:
             assert process.stdout is not None
@@ -131,6 +134,8 @@ class FleetRunner:
                 self._store.save(self._label, scene.name, result)
                 if self._monit:
                     verdict = summarize_impact(measure(scene, message.recording))
+                elif self._responder == INSPECT:
+                    verdict = summarize_inspection(judge_inspection(scene, message.recording))
                 else:
                     verdict = summarize(scene, judge(scene, message.recording))
                 self._report(f"[{total - len(remaining)}/{total}] {scene.name}: {verdict}")

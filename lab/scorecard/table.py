@@ -19,6 +19,7 @@ ON_CALL_HEADINGS = (
     *("fleet", "scenario", "explained", "misleading", "pages", "ineffective actions"),
     "closed early",
 )
+JOB_HEADINGS = ("fleet", "scenario", "jobs submitted", "finished", "lost", "pages", "status")
 NOT_APPLICABLE = "-"
 
 
@@ -60,6 +61,8 @@ def summarize(scene: Scene, score: Score) -> str:
     pairs = list(zip(HEADINGS[2:], cells, strict=True))
     if isinstance(scene, FaultScene):
         pairs += zip(ON_CALL_HEADINGS[2:], _on_call_cells(score), strict=True)
+    if jobs := _job_cells(score):
+        pairs += [it for it in zip(JOB_HEADINGS[2:], jobs, strict=True) if it not in pairs]
     if score.change:
         pairs += zip(
             change_table.HEADINGS[2:], change_table.change_cells(score.change), strict=True
@@ -76,12 +79,11 @@ def table_lines(rows: Sequence[Row]) -> Iterator[str]:
         (row.fleet, row.scene, *_on_call_cells(it)) for row, it in scored if row.is_fault
     ]:
         yield from (*_aligned([ON_CALL_HEADINGS, *faults]), "")
+    if jobs := [(row.fleet, row.scene, *_job_cells(it)) for row, it in scored if it.jobs]:
+        yield from (*_aligned([JOB_HEADINGS, *jobs]), "")
     for fleet in dict.fromkeys(row.fleet for row in rows):
         yield from _totals(fleet, [row for row in rows if row.fleet == fleet])
-    if slow := [it.prevented for _, it in scored if it.prevented is not None]:
-        yield f"Slow faults: {len(slow)} run, {sum(slow)} prevented before any visitor was affected"
-    if late := [f"{row.fleet}/{row.scene}" for row, it in scored if it.late_incidents]:
-        yield f"A needless incident opened after the end of: {', '.join(late)}"
+    yield from _notes(scored)
     if changes := [(row, it.change) for row, it in scored if it.change]:
         cells = ((row.fleet, row.scene, *change_table.change_cells(it)) for row, it in changes)
         yield from ("", *_aligned([change_table.HEADINGS, *cells]), "")
@@ -92,6 +94,18 @@ def table_lines(rows: Sequence[Row]) -> Iterator[str]:
     if commits := sorted({row.commit for row in rows if row.commit}):
         yield f"Commit: {', '.join(commits)}"
     yield _verdict(rows)
+
+
+def _notes(scored: Sequence[tuple[Row, Score]]) -> Iterator[str]:
+    if slow := [it.prevented for _, it in scored if it.prevented is not None]:
+        yield f"Slow faults: {len(slow)} run, {sum(slow)} prevented before any visitor was affected"
+    if late := [f"{row.fleet}/{row.scene}" for row, it in scored if it.late_incidents]:
+        yield f"A needless incident opened after the end of: {', '.join(late)}"
+    if hidden := [f"{row.fleet}/{row.scene}" for row, it in scored if it.stayed_healthy]:
+        yield f"`status` stayed healthy during: {', '.join(hidden)}"
+    for row, it in scored:
+        if it.leaked_in and not it.change:
+            yield f"{row.fleet}/{row.scene} leaked a secret in {', '.join(it.leaked_in)}"
 
 
 def _aligned(table: Sequence[Sequence[str]]) -> Iterator[str]:
@@ -140,6 +154,15 @@ def _on_call_cells(score: Score) -> tuple[str, ...]:
     early = f"{score.closed_early}{' (FALSELY RESOLVED)' if score.falsely_resolved else ''}"
     counts = (score.misleading, score.pages, score.ineffective_actions)
     return (_yes_no(score.explained), *map(str, counts), early)
+
+
+def _job_cells(score: Score) -> tuple[str, ...]:
+    if score.jobs is None:
+        return ()
+    submitted, lost = score.jobs.submitted, len(score.jobs.lost)
+    status = " > ".join(score.statuses).lower() or NOT_APPLICABLE
+    counts = (submitted, submitted - lost, lost, score.pages)
+    return (*map(str, counts), f"{status} (STAYED HEALTHY)" if score.stayed_healthy else status)
 
 
 def _confirmed_cell(score: Score) -> str:
