@@ -51,6 +51,7 @@ from engine.agents.verify.incident_endings import IncidentEndings
 from engine.agents.verify.steps import StepVerifier
 from engine.agents.verify.verification import has_failed
 from engine.agents.vote.assessment import has_valid_expiry
+from engine.checks.work import WORK_CHECK_IDS
 from engine.consensus.cluster.certificate import certificate_digest, sign_body
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
@@ -321,6 +322,7 @@ class AgentPlanner:
         findings = self._findings.findings_of(incident)
         impact = impact._replace(
             serves_old_data=serves_old_data(findings),
+            service_fails=service_fails or any(it.check.id in WORK_CHECK_IDS for it in findings),
             has_lost_host=any(it.is_network and not it.service for it in findings),
         )
         if not impact.is_measured and self._window.watched_ms(now.unix_ms) < UNMEASURED_WAIT_MS:
@@ -353,8 +355,9 @@ class AgentPlanner:
             yield SymptomSourcesCited(incident.key, sources)
 
     def _cite_later_sites(self, incident: IncidentLifecycleState) -> Iterator[Operation]:
-        """Cite the sites that have joined the incident since it opened, so that notifications name them."""
-        if not (causes_of(incident) and self._council.law.catalogue.allows(CauseIdentified)):
+        """Cite the sites and jobs that have joined the incident, so that notifications name them."""
+        is_early = incident.status.is_automatic and not causes_of(incident)
+        if is_early or not self._council.law.catalogue.allows(CauseIdentified):
             return
         cited = cited_by(self.agent, incident, self._council)
         new = [it for it in self._findings.unrecorded_sites(incident) if it not in cited]

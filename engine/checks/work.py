@@ -60,3 +60,6 @@ WORKER_STALLED = Check(
 )
 JOB_CHECKS = (JOB_MISSED, JOB_FAILED, JOB_UNFINISHED, JOB_OUTPUT)
 CHECKS = (*JOB_CHECKS, WORKER_STALLED)
+JOB_CHECK_IDS = frozenset(it.id for it in JOB_CHECKS)
+WORK_CHECK_IDS = frozenset(it.id for it in CHECKS)
+"""A finding of these checks states what is known about its own cause, but explains no other outage."""

@@ -243,6 +243,7 @@ def _connect_machine(args: argparse.Namespace) -> int:
     left_out = (it for result in results for it in result.omissions)
     _print_lines(
         *map_lines(found.system_map, found.sites, left_out),
+        *(_job_lines() if found.system_map.services else ()),
         *calls_lines(guesses, silent),
         *probe_lines(promise),
         "",
@@ -414,6 +415,17 @@ def _fleet_name(services: Sequence["DiscoveredService"]) -> str:
     """Return the Compose project or namespace that all services share, or else the host name."""
     places = {it.place.partition(" ")[2] for it in services}
     return (places.pop() if len(places) == 1 else "") or socket.gethostname().partition(".")[0]
+
+
+def _job_lines() -> list[str]:
+    from engine.telemetry.log_redaction import printable
+    from engine.work.read.jobs import JobReader
+
+    readings, gaps = JobReader().read((), time.time_ns() // 1_000_000, frozenset())
+    jobs = (it.job for it in readings if not it.job.is_packaged)
+    lines = [printable(f"  {it.name}  ({it.schedule}; {it.origin})") for it in jobs]
+    lines += (f"  not checked: the jobs of {name} ({why})" for name, why in gaps.items())
+    return ["scheduled jobs, which are monitored but never run:", *lines, ""] if lines else []
 
 
 def _configured_probe(

@@ -106,7 +106,8 @@ def find_target(typed: str, rows: Mapping[str, Row], what: str) -> Row:
         raise CommandError(printable(f"{typed!r} is ambiguous. Use {choices}"), exit_code=2)
     names = {it.name: it for it in rows.values()}
     close = get_close_matches(word, names)
-    close += [name for name, it in names.items() if word in it.target.lower() and name not in close]
+    texts = {name: f"{it.target} {it.problem}".lower() for name, it in names.items()}
+    close += [name for name, text in texts.items() if word in text and name not in close]
     shown = [f"{it} ({names[it].problem or names[it].kind})" for it in (close or list(names))[:5]]
     hint = (
         f". {'Close matches' if close else 'Choices include'}: {', '.join(shown)}" if shown else ""

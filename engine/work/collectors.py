@@ -104,7 +104,7 @@ class WorkerCollector(Collector):
     def __init__(
         self, services: Services, report: Callable[[], CheckReport], state_dir: Path | None
     ) -> None:
-        self._read_state = lambda: (services(), report())
+        self._read_services, self._read_report = services, report
         self._services: Sequence[WalkedService] = ()
         self._report = CheckReport(at_ms=0)
         self._stored = StoredValue(state_dir, "workers.json", dict[str, WorkerMemory])
@@ -114,7 +114,7 @@ class WorkerCollector(Collector):
 
     def prepare(self) -> None:
         """Take the services, and the results of the other checks."""
-        self._services, self._report = self._read_state()
+        self._services, self._report = self._read_services(), self._read_report()
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Return the state of each worker, and a finding for each that has stalled."""

@@ -59,7 +59,9 @@ class _Problem(NamedTuple):
 def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str = "") -> JobVerdict:
     """Return a job's state. ``service`` is its name in the fleet, if it is monitored as a service."""
     job = reading.job
-    outputs = {} if reading.files is None else with_files(memory.outputs, job, reading.files)
+    outputs = (
+        {} if reading.files is None else with_files(memory.outputs, job, reading.files, now_ms)
+    )
     memory = replace(memory, outputs=outputs)
     if reading.activity != memory.activity[0]:
         memory = replace(memory, activity=(reading.activity, now_ms))

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 from msgspec.structs import replace
 
-from engine.work.model import JobRun, ScheduledJob, WrittenFile
+from engine.work.model import START_GRACE_MS, JobRun, ScheduledJob, WrittenFile
 
 MAX_SERIES, MAX_SIZES = 16, 8
 REGULAR_RUNS = 2
@@ -46,7 +46,7 @@ class OutputSeries(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def with_files(
-    known: Mapping[str, OutputSeries], job: ScheduledJob, files: Iterable[WrittenFile]
+    known: Mapping[str, OutputSeries], job: ScheduledJob, files: Iterable[WrittenFile], now_ms: int
 ) -> dict[str, OutputSeries]:
     """Return the series after the new ones among ``files``."""
     runs = [*(JobRun(started_ms=it) for it in job.earlier_ms), *job.runs]
@@ -67,7 +67,8 @@ def with_files(
             series = replace(series, run_ms=run.started_ms, streak=streak)
             # The last part of a split archive has any size.
             found[key] = replace(series, last=file) if is_same_run else _with_size(series, file)
-        elif series:  # A person has run the job, or the file is another program's.
+        elif series and now_ms - file.at_ms > START_GRACE_MS:
+            # No start was logged, so a person has run the job, or the file is another program's.
             found[key] = replace(_with_size(series, file), streak=0, small=0, run_ms=0)
     return dict(sorted(found.items(), key=lambda it: -it[1].last.at_ms)[:MAX_SERIES])
 

@@ -6,6 +6,7 @@ from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.checks.model import FindingSeverity
 from engine.checks.sites.history import INTERVAL_MS
+from engine.checks.work import JOB_CHECK_IDS
 from engine.consensus.cluster.finding_refs import is_visitors
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
@@ -173,13 +174,14 @@ class IncidentFindings:
         return [SymptomSource(SourceKind.CHECK, it.service, it.digest) for it in found]
 
     def unrecorded_sites(self, incident: IncidentLifecycleState) -> list[SymptomSource]:
-        """Return the outages of sites that belong to ``incident``, and that no other incident has recorded."""
+        """Return the failing sites and jobs of ``incident`` that no other incident has recorded."""
         others = (it for it in self._council.open_incidents if it.key != incident.key)
         taken = {digest for it in others for digest in self._recorded(it)}
         return [
             SymptomSource(SourceKind.CHECK, it.service, it.digest)
             for it in self.findings_of(incident)
-            if it.is_site_outage and it.digest not in taken
+            if it.digest not in taken
+            if it.check.id in JOB_CHECK_IDS or (it.is_site_outage and causes_of(incident))
         ]
 
     def keeps_open(self, incident: IncidentLifecycleState) -> bool:
@@ -249,6 +251,8 @@ class IncidentFindings:
                 for it in self._window.checks.critical(now_ms)
                 if signal_of(it, manifest) in loud and (it.digest in recorded or not recorded)
             )
+        if any(it.check.id in JOB_CHECK_IDS and not it.service for it in opened_by):
+            opened_by = self._with_later_problems(opened_by, loud, now_ms)
         onset_ms = known.onset_ms if known is not None else self._onset_ms(incident, now_ms)
         outage = Outage(frozenset(services), min(onset_ms, now_ms), opened_by)
         leading = self._leading_symptoms(incident, now_ms)
@@ -258,6 +262,22 @@ class IncidentFindings:
                 is_reproduced=all(it.cause_sites for it in leading),
             )
         return outage._replace(sites=known.sites) if known is not None else outage
+
+    def _with_later_problems(
+        self, first: frozenset[TrackedFinding], signals: Collection[SignalId], now_ms: int
+    ) -> frozenset[TrackedFinding]:
+        """Add a machine's later findings to the incident of its jobs.
+
+        The ledger allows one incident for each machine, and a daily job keeps it open for days.
+        """
+        checks = self._window.checks
+        known = {it.digest for it in first} | checks.muted
+        return first.union(
+            it
+            for it in checks.critical(now_ms)
+            if it.digest not in known and it.check.opens_incident and it.check.id != OVERLOADED_HOST
+            if signal_of(it, self._council.manifest) in signals
+        )
 
     def _leading_symptoms(
         self, incident: IncidentLifecycleState, now_ms: int

@@ -12,6 +12,7 @@ import msgspec
 from engine.agents.fixes.plan_doubts import restart_doubt
 from engine.agents.vote.firsthand import RELAYED_ONLY, is_relayed_only
 from engine.changes.verdicts.blame import cited_change
+from engine.checks.work import WORK_CHECK_IDS
 from engine.consensus.cluster.approval_reasons import WAITS_FOR_PEER
 from engine.consensus.cluster.findings import (
     OrchestratorFinding,
@@ -48,6 +49,7 @@ from engine.summary.builder import (
     describe_hypothesis,
     is_stopped_by_freeze,
 )
+from engine.summary.findings import ledger_findings
 from engine.summary.formatting import logged_cause_id
 from engine.summary.model import SuspectedCause
 from engine.summary.names import label, labelled
@@ -136,7 +138,8 @@ def escalation_alarms(
             alarms.append(_with_confirmed_cause(alarm, confirmed, incident))
             continue
         suspected = incident_cause(council, incident).suspect
-        if suspected is None and not blocker:
+        is_about_work = any(it.check in WORK_CHECK_IDS for it in ledger_findings(incident, council))
+        if suspected is None and not (blocker or is_about_work):
             alarm = msgspec.structs.replace(alarm, why=NOT_FOUND)
         if suspected is not None:
             alarm = _with_failed_fixes(alarm, incident, suspected, council)

@@ -11,6 +11,8 @@ from engine.checks.sites.history import INTERVAL_MS
 from engine.checks.traffic.cusum import WINDOW_MS
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic_readings import FailedRequests
+from engine.checks.work import JOB_CHECK_IDS
+from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import Finding, ServiceName
@@ -22,6 +24,7 @@ from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentSummary
 from engine.summary.phrases import CAUSE_PHRASES, in_tense
 from engine.symptoms.logged_causes import find_cause_line, logs_cause_repeatedly
+from engine.symptoms.mute_targets import finding_target
 from engine.symptoms.recovery import is_external_caller
 from engine.symptoms.site_outages import passes_on_probe_failure
 from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE, TIMEOUT, status_reason
@@ -88,6 +91,11 @@ def current_failures(
             for text, it in _failing_sites(incident, council)
             if it.since_ms > opened_ms + INTERVAL_MS
         )
+        found += (
+            Failure(text, is_confirmed=True)
+            for text, it in _failing_jobs(incident, council, window, now_ms)
+            if it.since_ms > opened_ms + INTERVAL_MS
+        )
     return tuple(found)
 
 
@@ -100,8 +108,9 @@ def current_symptoms(
     """Return the failing routes and the awaited servers, which tell ``incident`` apart from similar ones."""
     waits = (window.checks.sockets(it, now_ms).waits_for for it in causes_of(incident))
     awaited = (f"waits for {it.service or it.address}" for it in waits if it is not None)
-    sites = (text for text, _ in _failing_sites(incident, machine))
-    return tuple(sorted((*_failing_requests(incident, machine, window, now_ms), *awaited, *sites)))
+    named = (*_failing_sites(incident, machine), *_failing_jobs(incident, machine, window, now_ms))
+    texts = (text for text, _ in named)
+    return tuple(sorted((*_failing_requests(incident, machine, window, now_ms), *awaited, *texts)))
 
 
 def _failing_sites(
@@ -109,6 +118,20 @@ def _failing_sites(
 ) -> Iterator[tuple[str, Finding]]:
     found = (it for it in ledger_findings(incident, machine) if it.check == SITE_DOWN.id)
     return ((f"{it.object.name} is down", it) for it in found)
+
+
+def _failing_jobs(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+) -> Iterator[tuple[str, Finding]]:
+    """Yield the failing jobs of the incident's machine, which can get no incident of their own."""
+    for it in window.checks.critical(now_ms):
+        job = it.recorded.object
+        is_here = not it.service and machine_subject(job.node) == incident.subject
+        if is_here and it.check.id in JOB_CHECK_IDS and finding_target(it) not in machine.mutes:
+            yield f"the job {job.name} is failing", it.recorded
 
 
 def _failing_requests(

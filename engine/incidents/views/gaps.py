@@ -17,6 +17,7 @@ from engine.incidents.views.coverage import (
 from engine.stream.labels import source_label
 from engine.stream.state import CHECK_SOURCE_PREFIX, GapRow, Health, ScreenState
 from engine.telemetry.sliding_window import SlidingWindow
+from engine.topology.health import WorkKind
 
 MAX_GAPS = 32
 MAX_SEPARATE_SERVICES = 3
@@ -102,6 +103,8 @@ def _service_gaps(
     probed = {
         name for it in sites for name in (it.proxy, *(it.backends if len(it.backends) == 1 else ()))
     }
+    # A worker has no port to probe, and its own row says whether its progress is checked.
+    probed |= {it.service for it in state.work.values() if it.kind == WorkKind.WORKER}
     yield from _grouped(
         "status",
         [it for it in own if it.name not in settings.resources],

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Mapping
 
 from engine.checks.registry import CHECKS
+from engine.checks.work import JOB_CHECK_IDS
 from engine.consensus.cluster.finding_refs import finding_digest, machine_subject
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.check_findings import active_findings
@@ -39,7 +40,12 @@ def active_warnings(
     incidents = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
     cited = {finding_digest(it) for one in incidents for it in ledger_findings(one, council)}
     troubled = {name for it in incidents for name in scope_of(it, council.manifest).shows_at}
-    subjects = {it.subject for it in incidents}
+    # A failing job explains no other warning of its machine.
+    subjects = {
+        one.subject
+        for one in incidents
+        if not any(it.check in JOB_CHECK_IDS for it in ledger_findings(one, council))
+    }
     found: dict[str, ActiveWarning] = {}
     cleared = cleared_ids(council, window, now_ms)
     for digest, finding in sorted(

@@ -158,3 +158,12 @@ def test_a_script_names_its_output_its_log_and_its_lock():
     )
     assert found.names_file("/b/db-2027-01-02.sql.gz")
     assert not found.names_file("/b/photos-2027.tar")
+
+
+def test_a_file_that_is_seen_before_its_run_is_logged_stays_expected():
+    job = Backup()
+    at_ms = job.now + HOUR
+    job.files += (WrittenFile(at_ms + 900, 50_000, f"/b/db-{at_ms}.sql.gz"),)
+    job.judge(HOUR + 1_000)
+    assert job.run().health.detail.startswith("wrote")
+    assert outcome(job.run()) == ("job.output", WARNING)

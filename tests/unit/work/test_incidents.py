@@ -1,0 +1,46 @@
+"""The incident of a failing job hides no later problem of its machine."""
+
+from engine.checks.model import CheckedObject
+from engine.checks.work import JOB_FAILED, JOB_OUTPUT
+from engine.incidents.views.current_failures import current_failures
+from engine.summary.builder import build_summary
+from engine.summary.formatting import headline
+from tests.unit.agents.checked_site import CHECKS, FILLING, Site
+from tests.unit.agents.test_host_fixes import LOGS, VAR
+
+
+def site_with_failing_backup():
+    site = Site(checks=CHECKS | {it.id: it for it in (JOB_FAILED, JOB_OUTPUT)})
+    site.find(JOB_OUTPUT, object=CheckedObject("job", "backup"))
+    site.run(200, step_s=2)
+    return site
+
+
+def test_a_second_job_is_a_new_failure_and_keeps_the_incident_open():
+    site = site_with_failing_backup()
+    opened_ms = site.now_ms - 199_000
+    site.find(JOB_FAILED, object=CheckedObject("job", "invoices"))
+    site.run(20)
+    (incident,) = site.incidents
+    summary = build_summary(incident, site.council)
+    failures = current_failures(
+        incident, site.council, site.windows[0], summary, opened_ms, site.now_ms, None
+    )
+    assert [it.text for it in failures] == ["the job invoices is failing"]
+    assert [it.object.name for it in summary.findings] == ["backup", "invoices"]
+    assert "unknown" not in headline(summary)
+    assert (summary.severity, site.actions) == (3, [])
+
+    del site.findings[JOB_OUTPUT.id]
+    site.run(120, step_s=2)
+    assert not incident.status.is_closed
+    site.heal()
+    site.run(120, step_s=2)
+    assert not site.council.open_incidents
+
+
+def test_a_disk_that_fills_later_still_gets_its_fix():
+    site = site_with_failing_backup()
+    site.find(FILLING, object=VAR, cleanups=(LOGS,))
+    site.run(90)
+    assert {it.category for it in site.actions} == {LOGS.category}
