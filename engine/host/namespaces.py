@@ -5,6 +5,7 @@ import os
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from contextvars import copy_context
 from functools import cache
 from pathlib import Path
 
@@ -31,7 +32,8 @@ def socket_in_network(pid: int, family: int, kind: int, protocol: int = 0) -> so
             ):  # A thread that stayed would keep a deleted container's network.
                 _enter("self")
 
-    return _visitor(os.getpid()).submit(create).result()
+    # With the caller's context, the other thread's access counts as a part of the caller's reading.
+    return _visitor(os.getpid()).submit(copy_context().run, create).result()
 
 
 @cache

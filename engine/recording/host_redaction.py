@@ -12,6 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from engine.changes.masking import named_secrets
+from engine.core.job_arguments import mask_job_arguments
 from engine.core.redaction import redact_output
 from engine.core.secret_forms import MASK, credentials_in, mask_credentials
 from engine.core.secret_names import (
@@ -59,6 +60,7 @@ _ARGUMENT = re.compile(
 )
 """The last argument of a statement in a file with semicolons and braces."""
 _VARIABLE = re.compile(r"(?<![^\0])(\w{1,200})=[^\0]*")
+_TIMED_LINE = re.compile(rf"{LOG_LINE.pattern}|\d\d:\d\d:\d\d ")
 _PLAIN_FIELDS = ("", "key", "PWD", "OLDPWD", "password_env")
 _PROSE = re.compile(r"[^=@]*\b[Pp]assword [a-z]+ [a-z]+ [^=@]*")
 
@@ -145,6 +147,7 @@ class HostRedactor:
             return "".join(parts)
         pieces = _SEPARATOR.split(_PRIVATE_KEY.sub(rf"\1\n{MASK}\n", text))
         lines = pieces[::2]
+        lines = [_without_job(it) if is_log or _TIMED_LINE.match(it) else it for it in lines]
         settings = ["" if is_log or not _is_setting(it) else it for it in lines]
         if SECRET_HINT.search(text) or "@" in text or "secure_link" in text:
             for index, name, secret in named_secrets([_suspect(it) for it in settings]):
@@ -189,6 +192,11 @@ class HostRedactor:
 
     def _without_repeated(self, text: str, _name: str = "") -> str:
         return self._repeated.sub(MASK, text) if self._repeated else text
+
+
+def _without_job(line: str) -> str:
+    # JSON is masked field by field, so that it still parses, unless it is a job itself.
+    return line if line[:2] == '{"' and '"jid"' not in line else mask_job_arguments(line)
 
 
 def _is_kernel_table(it: StoredAnswer) -> bool:

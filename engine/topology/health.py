@@ -72,3 +72,13 @@ class WorkHealth(MapPart, frozen=True):
     """The services that take jobs from a queue."""
     is_packaged: bool = False
     """Whether the job came with a package. Its problems notify nobody."""
+    producers: tuple[str, ...] = ()
+    """The services that send jobs. A broker shows them only for a whole database or virtual host."""
+    schedulers: tuple[str, ...] = ()
+    """The services that are known to send jobs and to run none."""
+    jobs: tuple[str, ...] | None = None
+    """The names of the tasks that a queue's consumers hold, or None if that is not known."""
+    read_ms: int = 0
+    """When the reading of ``jobs`` began."""
+    idle_ms: int = 0
+    """When the consumers last held no job."""

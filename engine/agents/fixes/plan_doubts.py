@@ -14,6 +14,7 @@ from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.consensus.cluster.approval_reasons import (
     BLAMED_BY_ELIMINATION,
     FAULT_RETURNED,
+    HOLDS_JOB,
     STILL_SERVING,
     UNUSUAL_PAGE_ONLY,
     WAITS_FOR_PEER,
@@ -34,6 +35,7 @@ from engine.core.types import (
 from engine.diagnosis.citations import cited_id
 from engine.diagnosis.timing import SETTLE_MS
 from engine.symptoms.change_suspects import judged_release
+from engine.symptoms.data_loss import interrupted_jobs
 from engine.symptoms.exception_surges import own_error_spike
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.new_errors import new_errors
@@ -145,6 +147,8 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
     # Drills inject the same fault into the demo shop again and again.
     if not (only_revives or window.is_rehearsal) and relapsed_incidents(machine, view.incident):
         reasons.add(FAULT_RETURNED)
+    if interrupted_jobs(plan, window):
+        reasons.add(HOLDS_JOB)
     if _rests_on_page_comparison(plan, window, view.now_ms):
         reasons.add(UNUSUAL_PAGE_ONLY)
     if machine.law.fold >= 5:

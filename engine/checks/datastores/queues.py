@@ -1,7 +1,8 @@
 """The checks of job queues in Redis and RabbitMQ. No I/O."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import msgspec
 
@@ -9,10 +10,19 @@ from engine.checks.datastores.advice import (
     StoreReading,
     permission_for,
 )
+from engine.checks.datastores.consumers import (
+    MAX_JOBS,
+    MIN_DELIVERIES,
+    POISON_MS,
+    UNNAMED,
+    Consumer,
+    PoisonTask,
+)
 from engine.checks.datastores.store import Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
 from engine.core.types import FaultKind
+from engine.topology.health import Availability, WorkHealth, WorkKind
 
 MAX_QUEUES = 200
 """Maximum number of queues that are followed in one store."""
@@ -24,17 +34,25 @@ MIN_ARRIVALS = 3
 MAX_USUAL_PAUSE_MS = 1_800_000
 FORGET_PAUSE_MS = 8 * 86_400_000
 """Long enough to remember a weekly job."""
+BLOCKED_MS = 180_000
+"""A job that does nothing but wait for this long is no longer taken for a slow one."""
+NEXT_JOB_MS = 15_000
+"""Time for a worker to take a job after its start or its last job, and for the broker to show that."""
 BACKLOG_JOBS = 1_000
 BACKLOG_MS = 900_000
 
 _STALL_CONDITION = (
-    "The finding is a warning if no job has been taken from a queue for 30 s while new "
-    "jobs keep arriving. The finding is critical if no job has been taken for 55 s while "
-    "new jobs keep arriving. If no new jobs arrive, a queue with waiting jobs causes a "
-    "warning after 15 minutes without progress. If a queue has recovered from a pause "
-    "before, it causes no warning until it has stalled for twice as long as its longest "
-    "pause. A queue from which no job was ever seen to be taken causes only a warning, "
-    "after it has grown for 15 minutes."
+    "If new jobs keep arriving and none is taken, the finding is a warning after 30 s and critical "
+    "after 55 s. Without new jobs, it is a warning after 55 s if the worker is down or idle, and "
+    "otherwise after 15 minutes. A queue may pause twice as long as it has before without a critical "
+    "finding. A queue that never had a consumer causes a warning after it has grown for 15 minutes."
+)
+_CAUSES = (
+    "database.blocked",
+    "datastore.connections",
+    "redis.memory",
+    "redis.saves",
+    "rabbitmq.alarm",
 )
 _PERMISSION = permission_for(StoreReading.QUEUES)
 STUCK_CONSUMER = Check(
@@ -46,7 +64,7 @@ STUCK_CONSUMER = Check(
     permission=_PERMISSION,
     fault=FaultKind.BACKLOG,
     restart_helps=True,
-    follows=("database.blocked", "datastore.connections", "redis.memory", "redis.saves"),
+    follows=_CAUSES,
 )
 UNCONSUMED = Check(
     id="queue.unconsumed",
@@ -63,9 +81,8 @@ BUSY_CONSUMER = Check(
     id="queue.busy_consumer",
     title="A worker is busy and takes no further jobs from its queue",
     why="A long job or an endless loop delays all other background work.",
-    condition="This check reports a stalled queue whose worker has used 5 % of a CPU core, or read "
-    "and written 50 kB a second, during the last 20 s. Such a worker is never restarted. The "
-    "thresholds are the same as those of the check `queue.stuck_consumer`.",
+    condition="The worker of a stalled queue holds a job, uses 5 % of a CPU core, or reads and "
+    "writes 50 kB a second. The finding is at most a warning.",
     unit="jobs",
     permission=_PERMISSION,
     fault=FaultKind.BACKLOG,
@@ -81,12 +98,52 @@ BACKLOG = Check(
     role=CheckRole.SYMPTOM,
     fault=FaultKind.BACKLOG,
 )
-QUEUE_CHECKS = (STUCK_CONSUMER, BUSY_CONSUMER, UNCONSUMED, BACKLOG)
+BLOCKED_CONSUMER = Check(
+    id="queue.blocked_consumer",
+    title="A worker's job waits for something, and holds up its queue",
+    why="Background work, such as sending email, is not done.",
+    condition="The finding is a warning while the queue stalls. It is critical once the job has done "
+    "nothing for 3 minutes, unless it waits for a data store.",
+    unit="jobs",
+    permission="root",
+    fault=FaultKind.BACKLOG,
+    restart_helps=True,
+    follows=_CAUSES,
+)
+PAUSED = Check(
+    id="queue.paused",
+    title="A queue, its workers or its broker is paused",
+    why="No job runs until somebody resumes them.",
+    condition="The thresholds are those of `queue.stuck_consumer`.",
+    unit="jobs",
+    permission=_PERMISSION,
+    fault=FaultKind.BACKLOG,
+)
+POISON = Check(
+    id="queue.poison_task",
+    title="A task keeps crashing its worker or returning to its queue",
+    why="It displaces other jobs, and a restart does not remove it.",
+    condition="The finding is critical if one job crashes its worker 3 times or is delivered 5 times. "
+    "Three crashes by different jobs of one task are a warning.",
+    unit="jobs",
+    permission=_PERMISSION,
+    fault=FaultKind.CRASH,
+    follows=_CAUSES,
+)
+QUEUE_CHECKS = (
+    STUCK_CONSUMER,
+    BUSY_CONSUMER,
+    BLOCKED_CONSUMER,
+    PAUSED,
+    POISON,
+    UNCONSUMED,
+    BACKLOG,
+)
 
 
 def stalled_worker(check: str, service: str, affected: Sequence[str]) -> str:
     """Return the only service that is known to consume a finding's stalled queue, or an empty string."""
-    if check == STUCK_CONSUMER.id:
+    if check in (STUCK_CONSUMER.id, BLOCKED_CONSUMER.id):
         return service
     named = [it for it in affected if it]
     return named[0] if check == UNCONSUMED.id and len(named) == 1 else ""
@@ -96,8 +153,22 @@ def as_busy(finding: CheckFinding, worker: str) -> CheckFinding:
     """Return the finding about a stalled queue as one about a ``worker`` that is active."""
     summary = f"{finding.summary} The service {worker} is busy, perhaps with a long job."
     return msgspec.structs.replace(
-        finding, check=BUSY_CONSUMER.id, service=worker, affected=(), summary=summary
+        finding,
+        check=BUSY_CONSUMER.id,
+        service=worker,
+        affected=(),
+        summary=summary,
+        severity=min(finding.severity, FindingSeverity.WARNING),
     )
+
+
+class TakenJob(NamedTuple):
+    """A job that a worker has fetched and not acknowledged."""
+
+    task: str
+    checksum: int
+    taken_ms: int
+    is_redelivered: bool = False
 
 
 class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
@@ -114,6 +185,43 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
     consumer_count: int | None = None
     """The number of connected consumers, if the store counts them."""
     command: str = ""
+    is_guess: bool = False
+    """Whether ``consumers`` are only the likely ones."""
+    is_listening: bool = False
+    """Whether a consumer asks the broker for jobs, perhaps for those of another queue."""
+    workers: tuple[Consumer, ...] = ()
+    """The state of those ``consumers`` that are on this machine."""
+    producers: tuple[str, ...] = ()
+    schedulers: tuple[str, ...] = ()
+    jobs: tuple[str, ...] | None = None
+    """The running jobs, if the broker knows them."""
+    reserved: tuple[TakenJob, ...] = ()
+    unacknowledged: int = 0
+    redeliveries: int = 0
+    """The broker's running total."""
+    pause: str = ""
+    """A sentence on what has paused the queue."""
+    is_limited: bool = False
+    """Whether a rate limit holds the jobs back."""
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether all of its consumers are down."""
+        return 0 < len(self.consumers) == sum(bool(it.absence) for it in self.workers)
+
+    @property
+    def held(self) -> tuple[str, ...] | None:
+        """The jobs that its consumers hold, or None if that is not known."""
+        if self.is_abandoned or self.jobs is not None:
+            return () if self.is_abandoned else self.jobs
+        # The reservations of a killed worker stay in the broker for an hour.
+        since_ms = min((it.started_ms for it in self.workers if not it.absence), default=0)
+        reserved = tuple(it.task for it in self.reserved if it.taken_ms >= since_ms)
+        if jobs := tuple(job for it in self.workers for job in it.jobs or ()) or reserved:
+            return jobs[:MAX_JOBS]
+        if self.workers and all(it.jobs is not None for it in self.workers):
+            return ()
+        return (UNNAMED,) if self.unacknowledged else None
 
 
 @dataclass
@@ -131,21 +239,64 @@ class _Progress:
     """The time and the length when the queue began to grow beyond ``BACKLOG_JOBS``."""
     peak: int = 0
     peak_ms: int = 0
+    is_unusual: bool = False
+    """Whether the current pause was critical or has a known reason, and so must not be learned."""
+    succeeded_ms: int = 0
+    idle_ms: int = 0
+    busy_ms: int = -NEXT_JOB_MS
+    active_ms: int = 0
+    """When the consumers' jobs last did anything."""
+    redelivered: list[tuple[int, int]] = field(default_factory=list[tuple[int, int]])
+    """The time and the count of the latest redeliveries since the queue last moved."""
+    returned: set[TakenJob] = field(default_factory=set[TakenJob])
+
+    def _note_jobs(self, queue: QueueReading, now_ms: int) -> None:
+        if queue.held:
+            self.busy_ms = now_ms
+        else:
+            self.idle_ms = now_ms
+        if [it.activity for it in queue.workers] != [it.activity for it in self.last.workers]:
+            self.active_ms = now_ms
+        if (count := queue.redeliveries - self.last.redeliveries) > 0:
+            self.redelivered = [*self.redelivered[-MAX_JOBS:], (now_ms, count)]
+        seen = (it for it in (*self.returned, *queue.reserved) if it.is_redelivered)
+        self.returned = {it for it in seen if abs(now_ms - it.taken_ms) < POISON_MS}
+
+    def poison(self, now_ms: int, *, once: bool) -> PoisonTask | None:
+        for job in sorted(self.returned, key=lambda it: it.taken_ms):
+            if (
+                times := sum(it.checksum == job.checksum for it in self.returned)
+            ) >= MIN_DELIVERIES:
+                return PoisonTask(job.task, times)
+        recent = [count for at_ms, count in self.redelivered if now_ms - at_ms < POISON_MS]
+        # One restart delivers each unacknowledged message once more.
+        is_loop = len(recent) >= MIN_ARRIVALS or (once and sum(recent) > self.last.length)
+        return (
+            PoisonTask(UNNAMED, sum(recent)) if is_loop and sum(recent) >= MIN_DELIVERIES else None
+        )
 
     def advance(self, queue: QueueReading, now_ms: int) -> None:
+        self._note_jobs(queue, now_ms)
         has_moved = queue.position != self.last.position or queue.length < self.last.length
         # A worker that is stopped puts its unfinished jobs back, which also changes the oldest one.
         is_refilled = has_moved and queue.length > self.last.length and not self.was_refilled
         if is_refilled and self.stall_severity(now_ms) is FindingSeverity.CRITICAL:
             has_moved, self.was_refilled = False, True
         if has_moved or not self.last.length:
-            pause_ms = min(now_ms - self.moved_ms, MAX_USUAL_PAUSE_MS) if self.last.length else 0
+            is_usual = self.last.length and not self.is_unusual
+            pause_ms = min(now_ms - self.moved_ms, MAX_USUAL_PAUSE_MS) if is_usual else 0
             if pause_ms > self.usual_pause_ms or now_ms - self.pause_learned_ms > FORGET_PAUSE_MS:
                 self.usual_pause_ms, self.pause_learned_ms = pause_ms, now_ms
             self.was_consumed |= has_moved and self.last.length > 0
             self.moved_ms, self.arrivals, self.was_refilled = now_ms, 0, False
+            self.is_unusual, self.redelivered = False, []
+        if (has_moved and (self.last.length or not queue.length)) or (
+            self.last.held and queue.held == ()
+        ):
+            self.succeeded_ms = self.succeeded_ms if queue.is_abandoned else now_ms
         # A queue with a fast consumer is empty at every reading.
         self.was_consumed |= not queue.length and bool(queue.consumers or queue.consumer_count)
+        self.was_consumed |= bool(queue.workers) and not queue.is_guess
         self.arrivals += queue.length > self.last.length
         if queue.length > self.peak:
             self.peak, self.peak_ms = queue.length, now_ms
@@ -154,6 +305,21 @@ class _Progress:
         elif self.growing_since is None:
             self.growing_since = (now_ms, queue.length)
         self.last = queue
+        if (severity := self.stall_severity(now_ms)) is not None:
+            has_reason = bool(queue.held or queue.pause or queue.is_abandoned)
+            self.is_unusual |= has_reason or severity is FindingSeverity.CRITICAL
+
+    def first_severity(self, now_ms: int) -> FindingSeverity | None:
+        """Judge a queue by the two readings of a single run. Only a visible cause makes it critical."""
+        queue = self.last
+        if not queue.length or self.moved_ms == now_ms:
+            return None
+        is_clear = queue.held == () or queue.pause or any(it.is_suspended for it in queue.workers)
+        if is_clear and queue.consumers and (self.arrivals or not queue.is_guess):
+            return FindingSeverity.CRITICAL
+        is_unread = queue.is_abandoned or (self.arrivals and not queue.held)
+        is_waiting = any(it.wait or (it.is_polling and queue.held) for it in queue.workers)
+        return FindingSeverity.WARNING if is_unread or is_waiting else FindingSeverity.INFO
 
     def stall_severity(self, now_ms: int) -> FindingSeverity | None:
         still_ms = now_ms - self.moved_ms
@@ -165,6 +331,7 @@ class _Progress:
         if self.was_consumed and is_growing:
             return FindingSeverity.CRITICAL if still_ms >= CRITICAL_MS else FindingSeverity.WARNING
         is_long = still_ms >= IDLE_WARNING_MS and (self.was_consumed or is_growing)
+        is_long |= still_ms >= CRITICAL_MS and self.was_consumed and self.last.held == ()
         return FindingSeverity.WARNING if is_long else FindingSeverity.INFO
 
 
@@ -176,9 +343,12 @@ class QueueHistory:
         self._read_ms = 0
 
     def findings(
-        self, store: Store, queues: Sequence[QueueReading], now_ms: int
+        self, store: Store, queues: Sequence[QueueReading], now_ms: int, *, once: bool = False
     ) -> list[CheckFinding]:
-        """Record a reading, and return a finding for each queue that stands still or keeps growing."""
+        """Record a reading, and return a finding for each queue that stands still or keeps growing.
+
+        With ``once``, this is the second and last reading.
+        """
         if now_ms - self._read_ms > CRITICAL_MS:
             # While the store could not be read, its consumers may not have reached it either.
             for it in self._queues.values():
@@ -187,45 +357,167 @@ class QueueHistory:
         findings: list[CheckFinding] = []
         for queue in queues[:MAX_QUEUES]:
             key = (queue.system, queue.name)
-            progress = self._queues[key] = earlier.get(key) or _Progress(queue, now_ms)
+            progress = self._queues[key] = earlier.get(key) or _Progress(
+                queue, now_ms, active_ms=now_ms
+            )
             progress.advance(queue, now_ms)
-            if (severity := progress.stall_severity(now_ms)) is not None:
-                findings.append(_stall(store, queue, severity, now_ms - progress.moved_ms))
+            severity = progress.first_severity(now_ms) if once else progress.stall_severity(now_ms)
+            if poisoned := _poisoned(store, progress, now_ms, once=once):
+                progress.is_unusual = True
+                # A worker's log does not show from which of its queues the task came.
+                findings += [poisoned] * all(it.identity != poisoned.identity for it in findings)
+            elif severity is not None:
+                findings.append(_stall(store, progress, severity, now_ms, once=once))
             elif queue.length >= BACKLOG_JOBS:
                 findings.append(_backlog(store, queue, progress.growing_since, now_ms))
         return sorted(findings, key=lambda it: (-it.severity, -it.value))[:MAX_FINDINGS_PER_CHECK]
+
+    def health(self, store: Store, findings: Sequence[CheckFinding]) -> tuple[WorkHealth, ...]:
+        """Return the state of each queue at the last reading, whose findings are ``findings``."""
+        return tuple(_health(store, it, findings, self._read_ms) for it in self._queues.values())
+
+
+def _health(
+    store: Store, progress: _Progress, findings: Sequence[CheckFinding], now_ms: int
+) -> WorkHealth:
+    queue = progress.last
+    own = (
+        it
+        for it in findings
+        if f"{_subject(store, queue)} " in it.summary
+        or (it.check == POISON.id and it.service in queue.consumers)
+    )
+    state, detail = Availability.UP, f"working on {listed(queue.held)}" if queue.held else ""
+    if (found := next(own, None)) and found.severity > FindingSeverity.INFO:
+        is_slow = found.check == BUSY_CONSUMER.id and now_ms - progress.moved_ms < IDLE_WARNING_MS
+        state, detail = Availability.UP if is_slow else Availability.DOWN, found.summary
+    elif queue.is_abandoned:
+        detail = _absences(queue)
+    elif queue.length and not (queue.consumers or progress.was_consumed):
+        state, detail = Availability.UNKNOWN, "no consumer is known"
+    return WorkHealth(
+        f"{queue.system} queue {queue.name}",
+        WorkKind.QUEUE,
+        state,
+        detail,
+        service=store.service,
+        succeeded_ms=progress.succeeded_ms,
+        backlog=queue.length,
+        consumers=tuple(filter(None, queue.consumers)),
+        producers=queue.producers,
+        schedulers=queue.schedulers,
+        jobs=queue.held,
+        read_ms=now_ms,
+        idle_ms=progress.idle_ms,
+    )
 
 
 def _subject(store: Store, queue: QueueReading) -> str:
     return f"{queue.system} queue {queue.name} in {store.service}"
 
 
-def _stall(
-    store: Store, queue: QueueReading, severity: FindingSeverity, still_ms: int
-) -> CheckFinding:
-    is_attributed = len(queue.consumers) == 1 and all(queue.consumers) and queue.consumer_count != 0
-    waiting = f"{counted(queue.length, 'job is', 'jobs are')} waiting"
-    if is_attributed:
-        summary = f"The service {queue.consumers[0]} has taken no job from"
-    else:
-        summary = "No job has been taken from"
-    summary += f" the {_subject(store, queue)} for {duration(still_ms)}, and {waiting}."
+def _absences(queue: QueueReading) -> str:
+    return listed(f"{it.name} {it.absence}" for it in queue.workers)
+
+
+class _Cause(NamedTuple):
+    check: Check
+    sentence: str = ""
+    max_severity: FindingSeverity = FindingSeverity.CRITICAL
+
+
+def _cause(progress: _Progress, now_ms: int, *, once: bool) -> _Cause:
+    """Return why a queue stands still."""
+    queue = progress.last
+    if queue.is_abandoned:
+        likely = "likely " * queue.is_guess
+        return _Cause(STUCK_CONSUMER, f"It has no consumer: its {likely}worker {_absences(queue)}.")
+    if names := [it.name for it in queue.workers if it.is_suspended]:
+        return _Cause(STUCK_CONSUMER, f"A stop signal has suspended {listed(names)}.")
+    if queue.held:
+        return _job_cause(progress, listed(queue.held), now_ms)
+    if queue.pause:
+        return _Cause(PAUSED, queue.pause)
+    starts = [it.started_ms for it in queue.workers if once]
+    if queue.is_limited or now_ms - max([progress.busy_ms, *starts]) < NEXT_JOB_MS:
+        return _Cause(BUSY_CONSUMER, "", FindingSeverity.INFO)
+    return _idle_cause(queue)
+
+
+def _job_cause(progress: _Progress, jobs: str, now_ms: int) -> _Cause:
+    queue, limit = progress.last, FindingSeverity.WARNING
+    if blocked := next((it for it in queue.workers if it.wait), None):
+        if now_ms - progress.active_ms >= BLOCKED_MS and not blocked.waits_for_store:
+            limit = FindingSeverity.CRITICAL
+        return _Cause(BLOCKED_CONSUMER, f"The worker runs {jobs} and {blocked.wait}.", limit)
+    if queue.unacknowledged and any(it.is_polling for it in queue.workers):
+        held = counted(queue.unacknowledged, "unacknowledged message")
+        return _Cause(BLOCKED_CONSUMER, f"The worker seems idle, but holds {held}.", limit)
+    return _Cause(BUSY_CONSUMER, f"The worker is busy with {jobs}.", limit)
+
+
+def _idle_cause(queue: QueueReading) -> _Cause:
+    if queue.is_guess and queue.is_listening:
+        sentence = f"It has no consumer: {listed(queue.consumers)} asks only for other queues."
+        return _Cause(UNCONSUMED, sentence)
+    if not queue.consumers:
+        verb = "connected" if queue.consumer_count == 0 else "known"
+        return _Cause(UNCONSUMED, f"No consumer is {verb}.")
+    if wait := next((it.wait for it in queue.workers if it.wait), ""):
+        return _Cause(STUCK_CONSUMER, f"The worker {wait}.")
     if queue.consumer_count == 0:
-        summary += " No consumer is connected."
-    if any(queue.consumers) and not is_attributed:
-        summary += f" It was consumed by {listed(queue.consumers)}."
+        return _Cause(STUCK_CONSUMER, "The worker is running, but no consumer is connected.")
+    deaf = "The worker is running and holds no job, but has stopped consuming."
+    return _Cause(STUCK_CONSUMER, deaf if queue.held == () else "")
+
+
+def _stall(
+    store: Store, progress: _Progress, severity: FindingSeverity, now_ms: int, *, once: bool
+) -> CheckFinding:
+    queue = progress.last
+    check, sentence, max_severity = _cause(progress, now_ms, once=once)
+    consumers = () if check is UNCONSUMED else queue.consumers
+    worker = consumers[0] if len(consumers) == 1 else ""
+    is_running = worker and not queue.is_abandoned
+    summary = (
+        f"{f'The service {worker} has taken no job' if is_running else 'No job has been taken'} "
+        f"from the {_subject(store, queue)} for {'at least ' * once}{duration(now_ms - progress.moved_ms)}, "
+        f"and {counted(queue.length, 'job is', 'jobs are')} waiting. {sentence}"
+    ).rstrip()
+    if any(consumers) and not worker:
+        summary += f" It was consumed by {listed(consumers)}."
+    logs = (it.log_command for it in queue.workers if worker and it.log_command)
     finding = store.finding(
-        STUCK_CONSUMER if is_attributed else UNCONSUMED,
-        severity,
+        check if worker or not check.restart_helps else UNCONSUMED,
+        min(severity, max_severity),
         summary,
         about=CheckedObject("queue", queue.name),
-        command=queue.command,
+        command=next(logs, queue.command),
         value=queue.length,
-        affected=() if is_attributed else queue.consumers,
+        affected=() if worker else consumers,
+        details=[f"Likely producers: {listed(queue.producers)}"] if queue.producers else (),
     )
-    return (
-        msgspec.structs.replace(finding, service=queue.consumers[0]) if is_attributed else finding
+    return msgspec.structs.replace(finding, service=worker or finding.service)
+
+
+def _poisoned(store: Store, progress: _Progress, now_ms: int, *, once: bool) -> CheckFinding | None:
+    queue = progress.last
+    worker = max(queue.workers, key=lambda it: bool(it.poison), default=Consumer(name=""))
+    if (task := worker.poison or progress.poison(now_ms, once=once)) is None:
+        return None
+    name = "A poison message" if task.name == UNNAMED else f"The poison task {task.name}"
+    source = "" if worker.poison else f" from the {_subject(store, queue)}"
+    verb = "was redelivered to" if task.is_redelivered else "has crashed"
+    summary = f"{name}{source} {verb} {worker.name or 'its consumer'} {task.times:,} times without finishing."
+    finding = store.finding(
+        POISON,
+        FindingSeverity.CRITICAL if task.is_redelivered else FindingSeverity.WARNING,
+        summary + (f" Its process ended with {task.exit}." if task.exit else ""),
+        about=CheckedObject("task", queue.name if task.name == UNNAMED else task.name),
+        command=worker.log_command or queue.command,
+        value=task.times,
     )
+    return msgspec.structs.replace(finding, service=worker.name or finding.service)
 
 
 def _backlog(

@@ -4,6 +4,7 @@ from typing import assert_never
 
 from engine.changes.undo_risks import risk_reason
 from engine.consensus.cluster.approval_reasons import describe_approval_reason
+from engine.consensus.cluster.catalogues import RESTART_EXHAUSTED
 from engine.consensus.cluster.finding_refs import (
     is_digest,
     is_plain_name,
@@ -18,6 +19,7 @@ from engine.core.types import (
     GenericAction,
     GuardedAction,
     ObjectRef,
+    RedeployRelease,
     ReloadService,
     RemediationPlan,
     RenewCertificate,
@@ -25,6 +27,7 @@ from engine.core.types import (
     RestartReplica,
     RestartService,
     RevertChange,
+    RollBack,
     RunCommand,
     StartService,
     StopQuery,
@@ -80,6 +83,15 @@ def is_worker_restart(plan: RemediationPlan) -> bool:
     """Check whether ``plan`` restarts a worker because its queue has stalled."""
     return plan.hypothesis.kind is FaultKind.BACKLOG and any(
         isinstance(it, RestartService) for it in plan.actions
+    )
+
+
+def stops_process(action: Repair) -> bool:
+    """Check whether ``action`` may end a process of its service."""
+    if isinstance(action, GenericAction):
+        return action.kind == RESTART_EXHAUSTED
+    return isinstance(
+        action, RestartService | RestartReplica | RollBack | RedeployRelease | RevertChange
     )
 
 

@@ -8,6 +8,7 @@ WAITS_FOR_PEER = "waits-for-peer"
 FAULT_RETURNED = "fault-returned"
 UNUSUAL_PAGE_ONLY = "unusual-page-only"
 STILL_SERVING = "still-serving"
+HOLDS_JOB = "holds-job"
 
 APPROVAL_REASONS = {
     ALWAYS_ASKS: "this kind of fix never runs unattended",
@@ -18,6 +19,7 @@ APPROVAL_REASONS = {
     FAULT_RETURNED: "the service has failed again soon after its last fix",
     UNUSUAL_PAGE_ONLY: "the only sign of an outage is a changed page, which may be intended",
     STILL_SERVING: "the restart interrupts a service that still serves most requests",
+    HOLDS_JOB: "the worker may hold a job, which this fix would interrupt",
 }
 """The ids are stored in ledgers, so they never change. An unknown id requires approval too."""
 

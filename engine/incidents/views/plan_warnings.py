@@ -8,7 +8,7 @@ from engine.changes.undo_risks import merged_risks, risk_warning
 from engine.core.types import RemediationPlan, RevertChange
 from engine.summary.guarded_phrases import irreversibility_warning
 from engine.summary.phrases import join_with_and
-from engine.symptoms.data_loss import unsaved_data
+from engine.symptoms.data_loss import interrupted_jobs, unsaved_data
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIGRATION_WARNING = "A database schema changed too and is not reverted, so the earlier version may not work with it."
@@ -43,6 +43,7 @@ def specific_warnings(
         for describe in (listed_files, certificate_source, blocked_client):
             sentences += [describe(it, window, now_ms) for it in plan.actions]
         sentences += unsaved_data(plan, window)
+        sentences += (f"A job may be lost: {it}." for it in interrupted_jobs(plan, window))
     return tuple(dict.fromkeys(filter(None, sentences)))
 
 

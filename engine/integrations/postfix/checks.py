@@ -9,7 +9,8 @@ QUEUE = Check(
     condition="The finding is informational if any message is deferred. The finding is a warning if "
     "1,000 messages wait, if 20 have waited for 1 hour, or if Postfix has not touched a new message "
     "for 15 minutes. It is also a warning if a message has been deferred for 5 minutes because of "
-    "Postfix's own configuration, or because a server on a private network cannot be reached.",
+    "Postfix's own configuration, or because a server on a private network cannot be reached. Ten "
+    "such messages over 1 minute are enough, also if the relay defers them.",
     unit="messages",
     permission="root, to read the queue directory",
     role=CheckRole.SYMPTOM,

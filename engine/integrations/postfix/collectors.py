@@ -10,7 +10,7 @@ from engine.checks.collector import (
     ServiceTarget,
 )
 from engine.integrations.postfix.checks import QUEUE
-from engine.integrations.postfix.queue import Spool, queue_finding
+from engine.integrations.postfix.queue import Spool, queue_finding, queue_health
 from engine.integrations.postfix.read import find_masters, read_spool
 
 
@@ -18,7 +18,7 @@ class QueueCollector(Collector):
     """Reads the queue of each instance of Postfix in one service."""
 
     checks = (QUEUE.id,)
-    interval_s, deep_interval_s = 60.0, 20.0
+    interval_s, deep_interval_s = 30.0, 20.0
     is_expensive = True
 
     def __init__(self, service: str) -> None:
@@ -29,11 +29,12 @@ class QueueCollector(Collector):
         target = context.service(self.service)
         if target is None or not (masters := find_masters(target, context.services)):
             raise CheckUnavailableError(f"Postfix does not run in {self.service}.")
-        found = (
-            queue_finding(self._read(pid), self.service, container, context.now_ms)
-            for pid, container in masters
-        )
-        return CollectorResult(tuple(filter(None, found)))
+        findings, work = [], []
+        for pid, container in masters:
+            spool = self._read(pid)
+            findings.append(queue_finding(spool, self.service, container, context.now_ms))
+            work.append(queue_health(spool, self.service, findings[-1]))
+        return CollectorResult(tuple(filter(None, findings)), work=tuple(work))
 
     def _read(self, pid: int) -> Spool:
         try:

@@ -1,7 +1,7 @@
 """Classifies the reasons that Postfix stores for a deferred message. No I/O.
 
-A reason can quote another server's reply, which often names the recipient. None of its text is
-therefore kept, except the status code and the server that Postfix itself has named.
+A reason can quote another server's reply, which often names the recipient. Only the reply's
+plain words are therefore kept, without any that occurs in a mail address.
 """
 
 import ipaddress
@@ -15,6 +15,10 @@ _SERVER = re.compile(
     r"(?:connect to|host|lost connection with|conversation with)"
     r" ([\w.:-]{1,100})\[([\w.:/-]{1,100})\](?::(\d{1,5}))?"
 )
+MAX_QUOTE_CHARS = 120
+_QUOTABLE = re.compile(r"(?:connect to \S+|.*?(?:said|talk to me)): (.*?)(?: \(in reply to .*)?$")
+_PLAIN_WORD = re.compile(r"(?:[A-Za-z'-]{1,20}|\d{3}|(?:\d{3}-)?\d\.\d{1,3}\.\d{1,3})[,.:;]?")
+_LOCAL_PART = re.compile(r"([\w.+-]{1,64})@")
 _SUSPENDED = "delivery temporarily suspended: "
 """Precedes the last real reason if Postfix has not tried the destination again."""
 
@@ -103,6 +107,8 @@ class Deferral(NamedTuple):
     address: str = ""
     """The server's IP address, or the path of its Unix socket."""
     port: int = 0
+    error: str = ""
+    """The error of the connection, or the server's reply."""
 
     @property
     def is_socket(self) -> bool:
@@ -137,9 +143,21 @@ class Deferral(NamedTuple):
 def parse_deferrals(log: str) -> list[Deferral]:
     """Return the distinct deferrals in a file below ``defer/``, which has a record for each recipient."""
     found: list[Deferral] = []
+    names = set(re.findall("[a-z]+", " ".join(_LOCAL_PART.findall(log)).lower()))
     for status, line in _RECORD.findall(log):
         text = line.removeprefix(_SUSPENDED)
         reason = next(it for it in Reason if it.pattern.match(text))
         host, address, port = server.groups("") if (server := _SERVER.match(text)) else ("", "", "")
-        found.append(Deferral(reason, status, host, address, int(port or 0)))
+        error = _plain_words(quote[1], names) if (quote := _QUOTABLE.match(text)) else ""
+        found.append(Deferral(reason, status, host, address, int(port or 0), error))
     return list(dict.fromkeys(found))
+
+
+def _plain_words(reply: str, names: set[str]) -> str:
+    kept = (
+        it
+        if _PLAIN_WORD.fullmatch(it) and names.isdisjoint(re.findall("[a-z]+", it.lower()))
+        else "…"
+        for it in reply.split()
+    )
+    return " ".join(kept)[:MAX_QUOTE_CHARS]

@@ -9,6 +9,7 @@ from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import MAX_DETAILS, counted, duration
 from engine.integrations.postfix.checks import QUEUE
 from engine.integrations.postfix.deferrals import Deferral, Reason
+from engine.topology.health import Availability, WorkHealth, WorkKind
 
 LONG_QUEUE = 1_000
 MANY_LATE, LATE_MS = 20, 3_600_000
@@ -16,6 +17,8 @@ MANY_LATE, LATE_MS = 20, 3_600_000
 UNTOUCHED_MS = 900_000
 OWN_PROBLEM_MS = 300_000
 """Longer than the restart of a server, and Postfix's shortest pause between two attempts."""
+MANY_OWN, MANY_OWN_MS = 10, 60_000
+"""If that many messages meet such a problem over that time, it was no restart either."""
 _TIME = re.compile(rb"(\d{1,11})(?: \d+)?")
 
 
@@ -42,6 +45,8 @@ class Spool(NamedTuple):
     """False if the counting has stopped at its limit."""
     config_directory: str = ""
     """Empty for the default instance."""
+    relay: str = ""
+    """The host in ``relayhost``, through which all outgoing mail passes."""
 
 
 def arrival_ms(start: bytes) -> int | None:
@@ -66,7 +71,7 @@ def queue_finding(spool: Spool, service: str, container: str, now_ms: int) -> Ch
         for it in messages
         for deferral in it.deferrals
         if deferral.is_own_problem and now_ms - it.arrived_ms >= OWN_PROBLEM_MS
-    }
+    } | _repeated_reasons(spool)
     late = sum(now_ms - it.arrived_ms >= LATE_MS for it in messages)
     is_warning = is_stuck or bool(lasting) or late >= MANY_LATE or length >= LONG_QUEUE
     if not (is_warning or spool.lengths.get("deferred")):
@@ -100,6 +105,33 @@ def queue_finding(spool: Spool, service: str, container: str, now_ms: int) -> Ch
     )
 
 
+def _repeated_reasons(spool: Spool) -> set[Reason]:
+    """Return the reasons for which the relay or an own server keeps deferring new mail."""
+    arrivals: dict[Reason, list[int]] = {}
+    for message in spool.messages:
+        own = (it for it in message.deferrals if it.is_own_problem or it.host == spool.relay != "")
+        for reason in {it.reason for it in own} - {Reason.GREYLISTED, Reason.MAILBOX_FULL}:
+            arrivals.setdefault(reason, []).append(message.arrived_ms)
+    return {
+        key
+        for key, it in arrivals.items()
+        if len(it) >= MANY_OWN and max(it) - min(it) >= MANY_OWN_MS
+    }
+
+
+def queue_health(spool: Spool, service: str, finding: CheckFinding | None) -> WorkHealth:
+    """Return the state of a queue. It lists no consumer, because a restart of Postfix loses no mail."""
+    is_down = finding is not None and finding.severity > FindingSeverity.INFO
+    return WorkHealth(
+        f"mail queue of {service} {spool.config_directory}".rstrip(),
+        WorkKind.QUEUE,
+        Availability.DOWN if is_down else Availability.UP,
+        finding.summary if finding else "",
+        service=service,
+        backlog=sum(spool.lengths.values()),
+    )
+
+
 def _length_sentence(spool: Spool, service: str, now_ms: int) -> str:
     length = sum(spool.lengths.values())
     text = f"The queue of {service} holds {'at least ' * (not spool.is_complete)}"
@@ -121,9 +153,10 @@ def _reason_line(reason: Reason, count: int, messages: list[Message]) -> str:
     deferrals = _deferrals_for(reason, messages)
     first, others = deferrals[0], len({it.server for it in deferrals}) - 1
     server = (first.server or "the destination") + f" (and {others} more)" * bool(others)
+    quote = f": “{first.error}”" if first.error else ""
     return (
         f"{count:,} of {len(messages):,} examined {'is' if count == 1 else 'are'} deferred because "
-        f"{reason.statement.format(server=server)} (status {first.status})."
+        f"{reason.statement.format(server=server)} (status {first.status}){quote}."
     )
 
 

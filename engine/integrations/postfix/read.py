@@ -5,6 +5,7 @@ and does not respond while Postfix hangs.
 """
 
 import errno
+import re
 import stat
 from collections import deque
 from collections.abc import Sequence
@@ -20,6 +21,7 @@ from engine.host.processes import (
     parent_of,
     proc_path,
     process_tree,
+    read_blocks,
     status_numbers,
 )
 from engine.host.readings import reading
@@ -39,6 +41,8 @@ MAX_MASTERS = 8
 _START_BYTES = 256
 _MAX_LOG_BYTES = 8 << 10
 """Enough for the reasons of about 20 recipients."""
+MAX_CONFIG_BYTES = 256 << 10
+_RELAY = re.compile(rb"^relayhost *= *\[?([\w.-]{0,100})", re.MULTILINE)
 _DEFAULT_CONFIG = "/etc/postfix"
 
 
@@ -86,7 +90,11 @@ def read_spool(pid: int) -> Spool:
     # Any process can take a master's name, and root's postqueue runs the programs that main.cf names.
     is_trusted = status_numbers(pid, "Uid")[:1] == [0]
     config = (environment_of(pid) if is_trusted else {}).get("MAIL_CONFIG", _DEFAULT_CONFIG)
-    return Spool(directory, lengths, messages, is_complete, config * (config != _DEFAULT_CONFIG))
+    settings = b"".join(read_blocks(pid, f"{config}/main.cf", MAX_CONFIG_BYTES, 1))
+    relay = b"".join(_RELAY.findall(settings)[-1:]).decode()
+    return Spool(
+        directory, lengths, messages, is_complete, config * (config != _DEFAULT_CONFIG), relay
+    )
 
 
 def _list_queue(top: str) -> tuple[dict[str, str], bool]:

@@ -16,7 +16,10 @@ from engine.integrations.redis.read.collector import RedisCollector
 from engine.integrations.redis.read.connection import RedisConnection
 from engine.integrations.redis.read.queues import RedisQueueCollector
 
-_COMMANDS = "+ping +info +select +scan +scard +smembers +llen +lindex +slowlog|get +client|list +client|setname"
+_COMMANDS = (
+    "+ping +info +select +scan +scard +smembers +llen +lindex +slowlog|get +client|list "
+    "+client|setname +exists +lrange +zrange +hmget +hstrlen +hvals"
+)
 
 
 class RedisDriver(StoreDriver):

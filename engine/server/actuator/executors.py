@@ -24,7 +24,7 @@ from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actuator.actuator import ResumingExecutor
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.resources.bindings import on_aws, on_this_machine
-from engine.server.actuator.worker_restarts import WorkerRestartGuard
+from engine.server.actuator.worker_restarts import HeldJobGuard, WorkerRestartGuard
 from engine.server.changes.change_service import run_changes
 from engine.server.checks.check_service import run_checks
 from engine.server.checks.machine_monitor import MachineMonitor
@@ -61,6 +61,7 @@ class RoutingExecutor:
         turner: "ParameterExecutor | None" = None,
         guarded: "GuardedExecutor | None" = None,
         workers: WorkerRestartGuard | None = None,
+        jobs: HeldJobGuard | None = None,
     ) -> None:
         """Set up routing with ``executors``, which maps service names to their executors.
 
@@ -71,6 +72,7 @@ class RoutingExecutor:
         self._turner = turner
         self._guarded = guarded
         self._workers = workers
+        self._jobs = jobs
 
     def set_freeze_check(self, is_frozen: Callable[[], bool]) -> None:
         """Resume no interrupted action during a freeze. See ``ResumingExecutor``."""
@@ -81,6 +83,10 @@ class RoutingExecutor:
     async def prepare(self, incident: str, plan: RemediationPlan) -> str | None:
         """Check the restart of a stuck worker, and save its stacks. See ``PlanGuard``."""
         return await self._workers.prepare(incident, plan) if self._workers is not None else None
+
+    async def unattended_objection(self, action: Repair) -> str:
+        """Return the job that ``action`` could lose, or an empty string. See ``UnattendedGuard``."""
+        return await self._jobs.objection(action) if self._jobs is not None else ""
 
     async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Execute ``action`` with the executor of its service."""
@@ -222,7 +228,12 @@ async def _open_general(
                     lambda: checks.report if checks else None, evidence, limit
                 )
                 guarded = GuardedExecutor(handlers, reader, memory)
-                yield RoutingExecutor(executors, turner, guarded, workers)
+                jobs = (
+                    HeldJobGuard(checks, lambda it: bool(reader.processes_of(it)))
+                    if checks
+                    else None
+                )
+                yield RoutingExecutor(executors, turner, guarded, workers, jobs)
             finally:
                 for task in working:
                     task.cancel()

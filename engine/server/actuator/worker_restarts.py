@@ -1,15 +1,45 @@
-"""The actuator's last checks before it restarts a worker whose queue has stalled."""
+"""The actuator's last checks before it restarts a worker."""
 
+import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 
+from engine.checks.datastores.held_jobs import job_at_risk, queues_of
 from engine.checks.datastores.queues import stalled_worker
 from engine.checks.model import CheckReport, FindingSeverity
-from engine.consensus.cluster.action_guards import is_worker_restart
-from engine.core.types import RemediationPlan
+from engine.checks.runner import CheckScheduler
+from engine.consensus.cluster.action_guards import is_worker_restart, stops_process
+from engine.core.types import RemediationPlan, Repair
 from engine.remediation.actions.action_log import ActionLog
 from engine.server.delivery.evidence_recorder import EvidenceRecorder
 
 MAX_RESTARTS_PER_HOUR = 3
+GAP_WAIT_S, POLL_S = 12.0, 0.05
+"""How long a fix waits for a reading in which its worker holds no job."""
+
+
+class HeldJobGuard:
+    """Refuses to stop a running worker unless a new reading shows that it holds no job."""
+
+    def __init__(
+        self, checks: CheckScheduler, is_running: Callable[[str], bool], wait_s: float = GAP_WAIT_S
+    ) -> None:
+        self._checks, self._is_running, self._wait_s = checks, is_running, wait_s
+
+    async def objection(self, action: Repair) -> str:
+        """Return why ``action`` must not run without an approval, or an empty string."""
+        service, asked_ms, risk = action.service, self._checks.report.at_ms, ""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._wait_s):
+                while stops_process(action) and self._is_running(service):
+                    work = self._checks.report.work
+                    risk = job_at_risk(service, work)
+                    if not risk and all(it.read_ms >= asked_ms for it in queues_of(service, work)):
+                        break
+                    self._checks.deepen()
+                    await asyncio.sleep(POLL_S)
+                return ""
+        return f"{risk or f'the jobs of {service} could not be read in time'}, so the fix needs an approval"
 
 
 class WorkerRestartGuard:

@@ -29,6 +29,7 @@ from engine.telemetry.log_redaction import redact_example
 from engine.topology.builder import known_connections
 from engine.walk.model import WalkedService
 from engine.work.collectors import work_collectors
+from engine.work.read.consumers import with_services
 
 ProcessLookup = Callable[[str], Sequence[tuple[str, int]]]
 """Returns the container ID, if any, and the main process of each running replica of a service."""
@@ -89,7 +90,7 @@ async def run_checks(
     def collectors(targets: Sequence[ServiceTarget]) -> Iterator[Collector]:
         yield from cloud()
         if checks_machine:
-            yield from of_machine(targets)
+            yield from with_services(of_machine(targets), walked)
         if checks_machine and walked is not None:
             yield from (
                 [WalkCollector(machine_state, settings.checks.site)]

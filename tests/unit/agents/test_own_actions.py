@@ -33,6 +33,7 @@ from engine.core.types import (
     StartService,
 )
 from engine.incidents.views.commands import describe_plan_commands
+from engine.incidents.views.plan_warnings import plan_warning
 from engine.platforms.observed_state import ObservedState
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
@@ -44,6 +45,7 @@ from engine.summary.guarded_phrases import irreversibility_warning
 from engine.symptoms.stopped_services import is_forgotten
 from engine.telemetry.records import label_digests
 from engine.telemetry.samples import USERS, AlertObservation, LinkObservation
+from engine.topology.health import Availability, WorkHealth, WorkKind
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, WEB, WIKI, WORKER, Site
 from tests.unit.agents.test_manual_actions import BOT, request, run_until, with_client
 
@@ -364,6 +366,24 @@ def test_a_stuck_worker_is_restarted_until_its_queue_moves(is_attributed: bool) 
     assert [it.status for it in site.incidents] == [IncidentStatus.RECOVERED]
     site.harness.end_probation()
     assert site.council.mode(plan) is Policy.AUTO
+
+
+@pytest.mark.parametrize("jobs", [(), ("app.export",), None])
+def test_the_restart_of_a_worker_that_may_hold_a_job_always_asks(
+    jobs: tuple[str, ...] | None,
+) -> None:
+    site = site_with()
+    queue = WorkHealth(
+        "mail", WorkKind.QUEUE, Availability.DOWN, consumers=(WORKER,), jobs=jobs, read_ms=60_000
+    )
+    for it in site.windows:
+        it.checks.add(CheckReport(at_ms=1, node="broker", work=(queue,)), site.now_ms, it.manifest)
+    site.find(STUCK_CONSUMER, WORKER, object=MAIL)
+    site.run(20)
+
+    plan = waiting_plan(site)
+    assert ("holds-job" in plan.approval_reasons) is (jobs != ())
+    assert ("app.export" in plan_warning(plan, site.windows[0], site.now_ms)) is bool(jobs)
 
 
 def _busy(site: Site) -> None:

@@ -24,8 +24,13 @@ from engine.core.clock import SystemClock
 from engine.core.types import FaultKind, OutcomeKind, RemediationPlan, StepExecuted
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actuator.authorization import ActionRequest
-from engine.server.actuator.worker_restarts import MAX_RESTARTS_PER_HOUR, WorkerRestartGuard
+from engine.server.actuator.worker_restarts import (
+    MAX_RESTARTS_PER_HOUR,
+    HeldJobGuard,
+    WorkerRestartGuard,
+)
 from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
+from engine.topology.health import Availability, WorkHealth, WorkKind
 from tests.cluster_harness import PAYMENTS, restart
 from tests.unit.remediation.actuator.fake_orchestrator import Machine, certify
 
@@ -118,3 +123,47 @@ async def test_the_actuator_does_not_restart_a_worker_that_recovers_during_the_s
     assert [it.outcome for it in machine.council.said if isinstance(it, StepExecuted)] == [
         OutcomeKind.NOT_DONE
     ]
+
+
+IDLE = WorkHealth(
+    "mail", WorkKind.QUEUE, Availability.UP, consumers=(PAYMENTS,), jobs=(), read_ms=9
+)
+BUSY, OLD = replace(IDLE, jobs=("app.export",)), replace(IDLE, read_ms=1)
+
+
+class Readings:
+    """Checks that deliver their next reading when they are asked to hurry."""
+
+    def __init__(self, rows):
+        self.rows = rows
+
+    @property
+    def report(self):
+        return CheckReport(at_ms=5, work=tuple(self.rows[:1]))
+
+    def deepen(self):
+        self.rows = self.rows[1:] or self.rows
+
+
+@pytest.mark.parametrize(
+    ("rows", "is_running", "is_restarted"),
+    [
+        pytest.param([BUSY, IDLE], True, True, id="a gap between jobs"),
+        pytest.param([OLD, BUSY], True, False, id="a job since the vote"),
+        pytest.param([replace(IDLE, jobs=None)], True, False, id="unknown jobs"),
+        pytest.param(
+            [WorkHealth("", WorkKind.WORKER, service=PAYMENTS)], True, False, id="no queue"
+        ),
+        pytest.param([BUSY], False, True, id="dead"),
+        pytest.param([], True, True, id="no worker"),
+    ],
+)
+async def test_any_unattended_restart_needs_a_new_reading_without_a_job(
+    tmp_path, rows, is_running, is_restarted
+):
+    machine = Machine(tmp_path / "journal.sqlite")
+    guard = HeldJobGuard(Readings(rows), lambda _: is_running, 60 if is_restarted else 0.2)
+    machine.shop.unattended_objection = guard.objection
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+
+    assert bool(machine.shop.effects) is is_restarted

@@ -3,12 +3,14 @@
 import base64
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, CollectorResult
-from engine.checks.datastores.queues import MAX_QUEUES, QUEUE_CHECKS, QueueHistory, QueueReading
+from engine.checks.datastores.consumers import CELERY, UNNAMED
+from engine.checks.datastores.queues import MAX_QUEUES, QUEUE_CHECKS, QueueReading
 from engine.checks.datastores.read.access import (
     STORE_ERRORS,
     AccessDeniedError,
@@ -19,12 +21,12 @@ from engine.checks.datastores.read.access import (
 )
 from engine.checks.datastores.read.base import PacedReading, StoreCollector
 from engine.checks.datastores.read.clients import ClientDirectory
-from engine.checks.datastores.read.worker_activity import WorkerActivity
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.debounce import Debouncer
 from engine.host.readings import reading
 from engine.integrations.rabbitmq.checks import ALARM
 from engine.integrations.rabbitmq.findings import SETTLE_MS, BrokerNode, alarm_findings
+from engine.work.read.consumers import BrokerCollector, ConsumerReader, QueueWatch
 
 MAX_RESPONSE_BYTES = 4 << 20
 """Enough for about 8,000 consumers."""
@@ -34,12 +36,19 @@ _QUEUES = (
     f"queues?page=1&page_size={MAX_QUEUES}&sort=messages_ready&sort_reverse=true"
     "&columns=name,vhost,type,messages_ready,consumers,message_stats.deliver_get"
 )
+_ACKNOWLEDGEMENTS = f"{_QUEUES},messages_unacknowledged,message_stats.ack,message_stats.redeliver"
+_CHANNELS = "channels?columns=vhost,connection_details,message_stats.publish"
+SECOND_READING_S = 7.0
+"""RabbitMQ updates its statistics every 5 s."""
 
 ReplyT = TypeVar("ReplyT")
 
 
 class _Deliveries(msgspec.Struct):
     deliver_get: int = 0
+    ack: int = 0
+    redeliver: int = 0
+    publish: int = 0
 
 
 class _Queue(msgspec.Struct):
@@ -47,6 +56,7 @@ class _Queue(msgspec.Struct):
     vhost: str
     type: str = ""
     messages_ready: int = 0
+    messages_unacknowledged: int = 0
     consumers: int | None = None
     message_stats: _Deliveries | list[object] | None = None
 
@@ -76,6 +86,22 @@ class _Channel(msgspec.Struct):
 class _Consumer(msgspec.Struct):
     queue: _Queue
     channel_details: _Channel | list[object] | None = None
+    ack_required: bool = False
+
+
+class _Publisher(msgspec.Struct):
+    vhost: str = ""
+    connection_details: _Channel | list[object] | None = None
+    message_stats: _Deliveries | list[object] | None = None
+
+
+class _Clients(NamedTuple):
+    consumers: dict[str, set[str]]
+    """The services by queue."""
+    producers: dict[str, set[str]]
+    """The services by virtual host."""
+    without_acks: set[str]
+    """The queues that have a consumer with automatic acknowledgements."""
 
 
 class ManagementApi:
@@ -130,7 +156,7 @@ class ManagementApi:
         """Do nothing, because no connection stays open."""
 
 
-class RabbitmqCollector(StoreCollector[ManagementApi]):
+class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
     """Reads the alarms and the queues of one RabbitMQ cluster."""
 
     type = StoreType.RABBITMQ
@@ -138,6 +164,7 @@ class RabbitmqCollector(StoreCollector[ManagementApi]):
         "a RabbitMQ user with the monitoring tag and empty permissions in each virtual host"
     )
     checks = tuple(it.id for it in (ALARM, *QUEUE_CHECKS))
+    timeout_s = 30.0
     interval_s = 10.0
     deep_interval_s = 5.0
     """RabbitMQ updates its statistics every 5 s."""
@@ -147,8 +174,9 @@ class RabbitmqCollector(StoreCollector[ManagementApi]):
         # Findings of queues belong to the consuming services, so the status must cover those too.
         self.service = ""
         self._alarms = Debouncer(SETTLE_MS)
-        self._history, self._activity = QueueHistory(), WorkerActivity()
-        self._consumers = PacedReading[dict[str, set[str]]]({}, 60_000, 15_000)
+        self._watch, self.workers = QueueWatch(SECOND_READING_S), ConsumerReader(service)
+        self._clients = PacedReading(_Clients({}, {}, set()), 60_000, 15_000)
+        self._counts: dict[str, int | None] = {}
         self._visibility = PacedReading[None](None, 60_000, 60_000)
 
     def open(self, access: StoreAccess, login: Login) -> ManagementApi:
@@ -160,34 +188,103 @@ class RabbitmqCollector(StoreCollector[ManagementApi]):
         nodes = connection.get(_NODES, list[BrokerNode])
         if not any(it.mem_alarm is not None for it in nodes):
             raise StoreError("the management API has no statistics. Enable its metrics collector")
-        consumers = self._consumers.get(context, partial(_consumers, connection, access, context))
-        queues = [
-            QueueReading(
-                name=it.label,
-                system="RabbitMQ",
-                length=it.messages_ready,
-                position=getattr(it.message_stats, "deliver_get", 0),
-                consumers=tuple(sorted(consumers.get(it.label, ()))),
-                consumer_count=it.consumers,
-                command=self.store.command(
-                    *("list_queues", f"--vhost={it.vhost}", "name", "messages_ready", "consumers")
-                ),
-            )
-            for it in connection.get(_QUEUES, _QueuePage).items
-            if it.type != "stream"  # A stream keeps its messages after they are read.
-        ]
+        queues = self._watch.result(
+            self.store,
+            context,
+            # Only a recording of an earlier release needs this shorter listing.
+            lambda: (
+                list(map(self._reading, _job_queues(connection, _QUEUES))) if context.once else []
+            ),
+            lambda _: self._survey(connection, access, context),
+        )
         self._visibility.get(context, partial(_require_all_queues, connection))
         alarms = alarm_findings(self.store, nodes)
-        stalls = self._history.findings(self.store, queues, context.now_ms)
-        return CollectorResult(
-            (
+        return replace(
+            queues,
+            findings=(
                 *self._alarms.apply(alarms, context.now_ms, once=context.once),
-                *self._activity.classify(stalls, context),
+                *queues.findings,
             ),
             unavailable=self.unavailable(
                 [it.id for it in QUEUE_CHECKS], self._visibility.error, self.permission
             ),
         )
+
+    def _reading(self, queue: _Queue) -> QueueReading:
+        stats = (
+            queue.message_stats if isinstance(queue.message_stats, _Deliveries) else _Deliveries()
+        )
+        return QueueReading(
+            name=queue.label,
+            system="RabbitMQ",
+            length=queue.messages_ready,
+            # A message that only returns to the queue is no progress.
+            position=stats.deliver_get - stats.redeliver + stats.ack,
+            consumer_count=queue.consumers,
+            unacknowledged=queue.messages_unacknowledged,
+            redeliveries=stats.redeliver,
+            command=self.store.command(
+                *("list_queues", f"--vhost={queue.vhost}", "name", "messages_ready", "consumers")
+            ),
+        )
+
+    @reading(
+        "rabbitmq.queue_workers",
+        key=lambda self, *_: self.name,
+        classes=STORE_ERRORS,
+        is_optional=True,
+    )
+    def _survey(
+        self, api: ManagementApi, access: StoreAccess, context: CheckContext, /
+    ) -> list[QueueReading]:
+        """Return the queues with their workers. As one reading, it keeps their logs out of a recording."""
+        queues = _job_queues(api, _ACKNOWLEDGEMENTS)
+        if (counts := {it.label: it.consumers for it in queues}) != self._counts:
+            self._counts = counts
+            self._clients.expire()
+        clients = self._clients.get(context, partial(_clients, api, access, context))
+        commands, found = self.workers.recognise(context), list[QueueReading]()
+        # Celery's workers publish events.
+        workers = {key for key, it in commands.items() if not it.is_scheduler}
+        for it in queues:
+            names = clients.consumers.get(it.label, set())
+            senders = clients.producers.get(it.vhost, set()) - {"", *names, *workers}
+            queue = replace(
+                self._reading(it), consumers=tuple(sorted(names)), producers=tuple(sorted(senders))
+            )
+            if not any(names) and (it.consumers or 0) <= 1:
+                # The broker lists a consumer for some seconds after its process has ended.
+                expected = self.workers.expected(queue, it.name, CELERY)
+                queue = queue if names and expected.is_guess else expected
+            if any(queue.consumers) and workers.isdisjoint(queue.consumers):
+                is_counted = bool(names) and it.label not in clients.without_acks
+                queue = _with_unacknowledged(queue, it, is_counted=is_counted)
+            found.append(queue)
+        return self.workers.with_workers(found)
+
+
+def _with_unacknowledged(queue: QueueReading, raw: _Queue, *, is_counted: bool) -> QueueReading:
+    """Count the unacknowledged messages as held and as backlog. Celery keeps its delayed jobs that way."""
+    held = queue.unacknowledged
+    # Without a prefetch limit, the deliveries to a hung consumer continue.
+    settled = getattr(raw.message_stats, "ack", 0) if is_counted or not raw.consumers else 0
+    return replace(
+        queue,
+        length=queue.length + held,
+        position=settled or queue.position,
+        jobs=(UNNAMED,) * bool(held) if is_counted else None,
+    )
+
+
+def _job_queues(api: ManagementApi, path: str) -> list[_Queue]:
+    """List the queues, except streams, which keep what was read, and those of Celery's remote control."""
+    return [
+        it
+        for it in api.get(path, _QueuePage).items
+        if not (
+            it.type == "stream" or it.name.endswith(".pidbox") or it.name.startswith("celeryev.")
+        )
+    ]
 
 
 def _require_all_queues(api: ManagementApi) -> None:
@@ -201,15 +298,20 @@ def _require_all_queues(api: ManagementApi) -> None:
         )
 
 
-def _consumers(
-    api: ManagementApi, access: StoreAccess, context: CheckContext
-) -> dict[str, set[str]]:
-    """Return the services that consume each queue."""
+def _clients(api: ManagementApi, access: StoreAccess, context: CheckContext) -> _Clients:
     directory = ClientDirectory(context.services, access.server, AMQP_PORT)
-    found: dict[str, set[str]] = {}
-    for it in api.get("consumers", list[_Consumer]):
-        channel, name = it.channel_details, ""
+
+    def service_of(channel: object) -> str:
         if isinstance(channel, _Channel) and isinstance(channel.peer_port, int):
-            name = directory.service_at(channel.peer_host or "", channel.peer_port)
-        found.setdefault(it.queue.label, set()).add(name)
+            return directory.service_at(channel.peer_host or "", channel.peer_port)
+        return ""
+
+    found = _Clients({}, {}, set())
+    for it in api.get("consumers", list[_Consumer]):
+        found.consumers.setdefault(it.queue.label, set()).add(service_of(it.channel_details))
+        if not it.ack_required:
+            found.without_acks.add(it.queue.label)
+    for each in api.get(_CHANNELS, list[_Publisher]):
+        if getattr(each.message_stats, "publish", 0):
+            found.producers.setdefault(each.vhost, set()).add(service_of(each.connection_details))
     return found

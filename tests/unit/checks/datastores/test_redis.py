@@ -1,15 +1,16 @@
 """The Redis collectors against a real server."""
 
+import sys
 import threading
 from contextlib import ExitStack, closing, suppress
 
 import pytest
 import redis as driver
 
-from engine.checks.collector import CheckUnavailableError
+from engine.checks.collector import CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import FindingSeverity
-from tests.unit.checks.datastores.servers import Monitor, free_port, redis, until
+from tests.unit.checks.datastores.servers import Monitor, free_port, redis, running, until
 
 pytestmark = pytest.mark.fleet
 
@@ -167,3 +168,26 @@ def test_a_single_run_is_replayed_without_passwords_and_jobs(server, client, tmp
         assert "redis.unsaved" in {it.check for it in results}
     else:
         assert [it.partition(":")[0] for it in results] == ["No access to db"] * 2
+
+
+def test_two_systems_in_one_database_have_their_own_workers(client, monitor):
+    idle = [sys.executable, "-c", "import time; time.sleep(600)"]
+    with (
+        running([*idle, "celery", "worker", "-Q", "mail"]) as celery,
+        running([*idle, "rq", "worker"]) as rq,
+    ):
+        monitor.services += (
+            ServiceTarget(name="mailer", pids=(celery.pid,)),
+            ServiceTarget(name="exporter", pids=(rq.pid,)),
+        )
+        client.sadd("_kombu.binding.mail", "mail\x06\x16\x06\x16mail")
+        client.lpush("mail", "Orchid")
+        client.sadd("rq:queues", "rq:queue:files")
+        client.rpush("rq:queue:files", "2")
+        client.sadd("rq:workers", "rq:worker:w")
+        client.hset("rq:worker:w", mapping={"queues": "files", "pid": rq.pid, "state": "busy"})
+        client.zadd("rq:wip:files", {"1:run": 1})
+        client.hset("rq:job:1", mapping={"worker_name": "w", "description": "app.export('Orchid')"})
+        found = {it.object.name: it for it in monitor.replayed("Orchid")}
+    assert (found["mail"].service, found["files"].service) == ("mailer", "exporter")
+    assert "app.export" in found["files"].summary

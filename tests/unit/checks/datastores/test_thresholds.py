@@ -154,7 +154,8 @@ def follow_queue(lengths, consumers=("worker",)):
         pytest.param(range(14), CRITICAL, id="stuck"),
         pytest.param([0] + [50] * 30, INFO, id="batch of long jobs"),
         pytest.param(range(5, 30), INFO, id="never consumed"),
-        pytest.param([*range(20), *range(20)], INFO, id="usual pause"),
+        pytest.param([*range(10), *range(14)], INFO, id="usual pause"),
+        pytest.param([*range(20), *range(14)], CRITICAL, id="after an incident"),
     ],
 )
 def test_a_queue_is_critical_only_if_it_stops_unusually_while_jobs_arrive(lengths, severity):

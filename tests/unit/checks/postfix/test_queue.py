@@ -94,7 +94,8 @@ def test_the_finding_has_the_length_the_oldest_message_and_the_most_common_reaso
     assert finding.summary == (
         "The queue of mail holds 3 messages, and the oldest has waited 3 h. 2 of 3 examined are "
         "deferred because the server at private/dovecot-lmtp does not accept connections (status "
-        "4.4.1). Start that server, or correct its address in relayhost or a transport setting."
+        "4.4.1): “No such file or directory”. "
+        "Start that server, or correct its address in relayhost or a transport setting."
     )
     assert finding.object.name == str(queue.directory)
 
@@ -187,3 +188,15 @@ def test_a_replay_gives_the_same_finding_and_no_address_is_recorded(queue):
 def test_a_reason_is_classified(text, reason, server, is_own):
     (found,) = parse_deferrals(2 * log_of(text))
     assert (found.reason, found.server, found.is_own_problem) == (Reason[reason], server, is_own)
+
+
+def test_many_deferrals_by_an_own_server_warn_after_a_minute(queue):
+    for age_s in range(10):
+        queue.add(age_s, LOCAL)
+    assert queue.findings()[0].severity is INFO
+    queue.add(70, LOCAL)
+    assert queue.findings()[0].severity is WARNING
+
+
+def test_a_reply_is_quoted_without_its_recipient():
+    assert parse_deferrals(log_of(REMOTE))[0].error == "450 4.2.0 … try again, …"

@@ -1,0 +1,128 @@
+"""A stalled queue is followed to its worker, and no job's arguments are shown."""
+
+import sys
+
+import pytest
+from msgspec.structs import replace
+
+from engine.checks.collector import CheckContext, ServiceTarget
+from engine.checks.datastores.consumers import Consumer, parse_task_log, worker_command
+from engine.checks.datastores.queues import QueueHistory, QueueReading
+from engine.checks.datastores.settings import StoreType
+from engine.checks.datastores.store import Store
+from engine.checks.model import FindingSeverity
+from engine.recording.host_redaction import HostRedactor
+from engine.telemetry.log_redaction import redact_example
+from engine.work.read.consumers import ConsumerReader
+from tests.unit.checks.datastores.servers import running, until
+
+INFO, WARNING, CRITICAL = FindingSeverity
+STORE = Store("db", StoreType.REDIS)
+MAIL = QueueReading(name="mail", system="Celery", length=0, consumers=("worker",))
+IDLE = Consumer(name="worker", jobs=())
+BUSY = replace(IDLE, jobs=("app.export",))
+BLOCKED = replace(BUSY, wait="waits for a response from api")
+DEAD = replace(IDLE, absence="is not running (exit 0)")
+
+
+def stall(history, worker, seconds, start_s=100):
+    return [
+        history.findings(
+            STORE, [replace(MAIL, length=it, workers=(worker,))], 1_000 * (start_s + it)
+        )
+        for it in range(0, seconds + 1, 5)
+    ][-1][0]
+
+
+@pytest.mark.parametrize(
+    ("worker", "seconds", "severity", "words"),
+    [
+        (IDLE, 60, CRITICAL, "holds no job"),
+        (DEAD, 60, CRITICAL, "exit 0"),
+        (BUSY, 7_200, WARNING, "app.export"),
+        (BLOCKED, 150, WARNING, "from api"),
+        (BLOCKED, 200, CRITICAL, "from api"),
+        (replace(BLOCKED, waits_for_store=True), 900, WARNING, "from api"),
+    ],
+)
+def test_a_stall_has_its_cause_and_a_long_job_does_not_page(worker, seconds, severity, words):
+    found = stall(QueueHistory(), worker, seconds)
+    assert (found.service, found.severity) == ("worker", severity)
+    assert words in found.summary
+
+
+def test_a_long_job_does_not_delay_the_next_finding():
+    stall(history := QueueHistory(), BUSY, 120)
+    assert stall(history, IDLE, 60, start_s=225).severity is CRITICAL
+
+
+@pytest.mark.parametrize(
+    ("worker", "severity"),
+    [(IDLE, CRITICAL), (DEAD, CRITICAL), (BUSY, INFO), (replace(IDLE, started_ms=99_000), INFO)],
+)
+def test_two_readings_are_enough_for_a_visible_cause(worker, severity):
+    history, queues = QueueHistory(), [replace(MAIL, length=4, workers=(worker,))]
+    history.findings(STORE, queues, 100_000)
+    found = history.findings(STORE, queues, 103_000, once=True)
+    (row,) = history.health(STORE, found)
+    assert (found[0].severity, row.backlog, row.state == "down") == (severity, 4, bool(severity))
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("python -m celery -A app worker -Q a,b", ("Celery", ("a", "b"), False)),
+        (
+            "[celeryd: celery@vm:MainProcess] -active- (worker --queues=a)",
+            ("Celery", ("a",), False),
+        ),
+        ("/v/bin/celery -A app beat", ("Celery", (), True)),
+        ("/v/bin/celery -A worker beat", ("Celery", (), True)),
+        ("/v/bin/rq worker -u redis://db --with-scheduler a b", ("RQ", ("a", "b"), False)),
+        ("bundle exec sidekiq -q a,2 -q b", ("Sidekiq", ("a", "b"), False)),
+        ("/v/bin/celery -A app flower", None),
+    ],
+)
+def test_a_command_names_its_queues(line, expected):
+    found = worker_command(line.split())
+    assert (found and found[:3]) == expected
+
+
+def test_a_pool_process_is_busy_unless_it_waits_for_its_next_job():
+    code = "import os\nr, w = os.pipe()\nfor n in 4, 4, 99:\n if not os.fork(): os.close(w); os.read(r, n); os._exit(0)\nos.wait()"
+    reader = ConsumerReader("db")
+    with running([sys.executable, "-c", code, "celery", "worker"]) as pool:
+        reader.recognise(
+            CheckContext(now_ms=0, services=(ServiceTarget(name="worker", pids=(pool.pid,)),))
+        )
+        until(lambda: reader.with_workers([MAIL])[0].held == ("an unnamed job",))
+
+
+@pytest.mark.parametrize(
+    ("end", "now_ms", "name"),
+    [
+        ("Task handler raised error: WorkerLostError('signal 9')", 0, "app.resize"),
+        ("Task handler raised error: WorkerLostError('signal 9')", 60_000, None),
+        ("Task app.resize[1] retry: Retry in 1s", 0, None),
+    ],
+)
+def test_a_task_is_poison_while_it_keeps_crashing(end, now_ms, name):
+    lines = ["Task app.export[2] received", *["Task app.resize[1] received", end] * 6]
+    found = parse_task_log([(0, it) for it in lines], 0, now_ms).poison
+    assert (found and found.name) == name
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "02:53:39 high: app.send('Orchid') (5362af01-1f0a-4ff4-8938-24fd739e0409)",
+        'WARN: {"job":{"class":"app.send","args":["Orchid"],"jid":"1"}}',
+        "{'task': 'app.send', 'argsrepr': \"('Orchid',)\"}",
+        "Performing app.send (Job ID: 1) from Sidekiq(a) with arguments: Orchid",
+        "Unregistered app.send\nb'[[\"Orchid\"], {}]' (81b)",
+    ],
+)
+def test_quotes_and_recordings_keep_the_task_without_its_arguments(line):
+    for shown in (redact_example(line), str(HostRedactor().value({"MESSAGE": line}))):
+        assert "app.send" in shown
+        assert "Orchid" not in shown
