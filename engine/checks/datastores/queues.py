@@ -315,6 +315,7 @@ class _Progress:
         if not queue.length or self.moved_ms == now_ms:
             return None
         is_clear = queue.held == () or queue.pause or any(it.is_suspended for it in queue.workers)
+        is_clear = is_clear or queue.consumer_count == 0
         if is_clear and queue.consumers and (self.arrivals or not queue.is_guess):
             return FindingSeverity.CRITICAL
         is_unread = queue.is_abandoned or (self.arrivals and not queue.held)
@@ -466,7 +467,10 @@ def _idle_cause(queue: QueueReading) -> _Cause:
     if wait := next((it.wait for it in queue.workers if it.wait), ""):
         return _Cause(STUCK_CONSUMER, f"The worker {wait}.")
     if queue.consumer_count == 0:
-        return _Cause(STUCK_CONSUMER, "The worker is running, but no consumer is connected.")
+        return _Cause(
+            STUCK_CONSUMER,
+            f"The {'likely ' * queue.is_guess}worker is running, but no consumer is connected.",
+        )
     deaf = "The worker is running and holds no job, but has stopped consuming."
     return _Cause(STUCK_CONSUMER, deaf if queue.held == () else "")
 

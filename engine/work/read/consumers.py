@@ -142,10 +142,15 @@ class ConsumerReader:
         down = {it.name for it in self.described if not it.is_running} & self._recognised.keys()
         running = {key for key, (pids, _) in self._recognised.items() if pids}
         others = (down | running) - self._commands.keys()
+        consuming = {
+            key for it in self._earlier.values() if not it.is_guess for key in it.consumers
+        }
+        unoccupied = (it for it in others - consuming if any(word in it for word in _WORKER_WORDS))
         likely = (
             [it for it in others if _is_named_after(it, name, is_running=it not in down)]
             or [it for it in down if it in own and not own[it].queues]
             or list(filter(self._calls_broker, others & down))
+            or [it for it in unoccupied if queue.consumer_count == 0 and self._calls_broker(it)]
         )
         is_clear = len(likely) == 1 and queue.length > 0
         return replace(queue, consumers=tuple(likely), is_guess=True) if is_clear else queue
@@ -172,7 +177,8 @@ class ConsumerReader:
 
     def _calls_broker(self, name: str) -> bool:
         service = self._context.service(name)
-        return service is not None and self._broker in service.calls
+        mapped = (it.callee for it in self._context.system_map.connections if it.caller == name)
+        return service is not None and self._broker in (*service.calls, *mapped)
 
     def _stands_still(self, queue: QueueReading) -> bool:
         earlier = self._earlier.get((queue.system, queue.name), queue)
