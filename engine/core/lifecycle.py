@@ -76,6 +76,8 @@ START_TIME_TOLERANCE_MS = 500
 """How much the start time of one process instance may differ between two polls."""
 CLEAN_EXIT = code_text(0)
 """The exit status of a process that finished successfully."""
+UNEXPECTED_EXIT = f"{CLEAN_EXIT}, although it should keep running"
+"""The exit status of a long-running service that ended by itself, and that nothing starts again."""
 NOT_RUN_YET = "it has not run yet"
 """The exit status that is shown for a job that has never run."""
 ON_DEMAND = "idle until it is needed"

@@ -73,3 +73,5 @@ class ObservedState(msgspec.Struct, frozen=True):
     """All main processes of a service that runs without containers, if it can have several."""
     health: ContainerHealth = ContainerHealth.NONE
     """The state of the newest container's own health check."""
+    crashes_ms: tuple[int, ...] = ()
+    """When the last processes crashed, oldest first, if the orchestrator has kept that."""

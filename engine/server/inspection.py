@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Container, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 from typing import Protocol
 
@@ -39,7 +40,7 @@ from engine.config.discovery.spellings import (
 from engine.config.discovery.targets import read_states, service_target
 from engine.core.codec import Malformed
 from engine.core.integrations import Role, integration_of
-from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND
+from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND, OrchestratorPhase
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.diagnosis.inspection import InspectedCause, decide_inspection
 from engine.host.clock import HostClock
@@ -50,6 +51,7 @@ from engine.platforms.discovered import (
     service_kind,
 )
 from engine.platforms.observed_state import ObservedState
+from engine.remediation.resources.crash_loops import STEADY_MS
 from engine.server.walks.machine_walks import run_walks
 from engine.server.walks.walked_services import described, log_command, walk_inputs
 from engine.telemetry.log_redaction import redact_example
@@ -61,6 +63,8 @@ from engine.work.collectors import work_collectors
 
 CRASH_LOOP_RESTARTS, CRASH_LOOP_AGE_MS = 3, 30_000
 """After this many restarts, a process of this age that follows a crash is in a crash loop."""
+CRASH_LOOP_GAP_MS = 600_000
+"""Crashes that are further apart are no loop."""
 WALKS_TIMEOUT_S = 60.0
 """The limit for all walks, because a test of a path on a dead network mount never returns."""
 MAX_NAMED_SITES = 3
@@ -242,6 +246,8 @@ def _walked(
     service = described(target, found.resource if found is not None else {}, files)
     if is_crashing:
         return replace(service, pids=(), is_running=False, exit="it keeps restarting")
+    if state and state.restarts > 1 and state.phase is OrchestratorPhase.ENDED:
+        service = replace(service, is_recycled=state.exit == CLEAN_EXIT)
     if state is None or state.alive or state.exit == ON_DEMAND:
         return service
     return replace(
@@ -251,9 +257,16 @@ def _walked(
 
 def _keeps_crashing(state: ObservedState, now_ms: int) -> bool:
     """Check whether a running service is only between two crashes, which a single poll would miss."""
-    is_young = now_ms - state.started_ms < CRASH_LOOP_AGE_MS
-    has_failed = state.last_exit not in ("", CLEAN_EXIT)
-    return state.alive and is_young and has_failed and state.restarts >= CRASH_LOOP_RESTARTS
+    if not state.alive or state.last_exit in ("", CLEAN_EXIT):
+        return False
+    age_ms = now_ms - state.started_ms
+    gaps = [later - earlier for earlier, later in pairwise(state.crashes_ms)]
+    if not gaps:
+        return age_ms < CRASH_LOOP_AGE_MS and state.restarts >= CRASH_LOOP_RESTARTS
+    if len(state.crashes_ms) >= CRASH_LOOP_RESTARTS and max(gaps) < CRASH_LOOP_GAP_MS:
+        # A process that has far outlived the earlier ones has left the loop.
+        return age_ms < max(2 * min(gaps), STEADY_MS)
+    return gaps[-1] < CRASH_LOOP_AGE_MS and age_ms < 2 * gaps[-1]
 
 
 def _walk_finding(walk: Walk) -> CheckFinding:

@@ -139,6 +139,7 @@ def deployed_together(window: SlidingWindow, deployment: Suspicion) -> list[Susp
     """Return the deployments of other services that got the same release at the same time.
 
     The instances of one service may get it at any time, because a rolling deployment can be slow.
+    So may the services that share a release link, because each loads it at its own restart.
     """
     siblings = siblings_of(window.manifest, deployment.service)
     return [
@@ -148,9 +149,23 @@ def deployed_together(window: SlidingWindow, deployment: Suspicion) -> list[Susp
         and deployment.version
         and it.version == deployment.version
         and (
-            it.service in siblings or abs(it.started_ms - deployment.started_ms) <= SAME_RELEASE_MS
+            it.service in siblings
+            or is_same_switch(window, it, deployment)
+            or abs(it.started_ms - deployment.started_ms) <= SAME_RELEASE_MS
         )
     ]
+
+
+def is_same_switch(window: SlidingWindow, one: Suspicion, other: Suspicion) -> bool:
+    """Check whether two deployments come from one change of a path, such as a release link."""
+    first, second = (window.changes.by_id.get(it.changes[0]) for it in (one, other))
+    return (
+        first is not None
+        and second is not None
+        and first.name.startswith("/")
+        and (first.node, first.name) == (second.node, second.name)
+        and abs(first.record.at_ms - second.record.at_ms) <= SAME_RELEASE_MS
+    )
 
 
 def sharing_suspected_release(

@@ -43,7 +43,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.core.types import Digest, FaultKind, Finding, ServiceName
 from engine.telemetry.network_results import NetworkResults
 from engine.telemetry.request_counts import RequestCounts, RequestStep
-from engine.topology.health import SiteHealth
+from engine.topology.health import SiteHealth, WorkHealth, WorkKind
 from engine.topology.model import Site
 
 REPORT_STALE_MS = 20_000
@@ -338,6 +338,16 @@ class CheckResults:
         """Return the health of each site that a current report has, by name."""
         current = (it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS)
         return {it.name: it for report in current for it in report.sites}
+
+    def work_of(self, service: str, now_ms: int) -> list[WorkHealth]:
+        """Return the current progress of a worker and of its queues, by this agent's clock."""
+        return [
+            replace(it, succeeded_ms=it.succeeded_ms and it.succeeded_ms + at_ms - report.at_ms)
+            for at_ms, report in self._reports.values()
+            if now_ms - at_ms <= REPORT_STALE_MS
+            for it in report.work
+            if service in it.consumers or (it.kind is WorkKind.WORKER and it.service == service)
+        ]
 
     def failed_requests(self, now_ms: int) -> list[FailedRequests]:
         """Return what has failed in access logs and has not recovered, with its ages as of ``now_ms``."""

@@ -16,9 +16,11 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
 from engine.core.lifecycle import (
+    CLEAN_EXIT,
     NOT_RUN_YET,
     ON_DEMAND,
     STARTING_STATES,
+    UNEXPECTED_EXIT,
     ActionHold,
     ObservedLifecycle,
     ProcessLifecycle,
@@ -398,7 +400,7 @@ class SlidingWindow:
     def _add_status(self, seen: StatusObservation) -> None:
         if self._first_ms is None and not (self._links and self.cadence.calls_ms):
             self._first_ms = seen.at_ms
-        for status in seen.status.services:
+        for status in map(self._with_job_exit, seen.status.services):
             ring = self._alive.get(status.name)
             if ring is None:
                 self.unknown_dropped += 1
@@ -421,6 +423,14 @@ class SlidingWindow:
                 self._note_proxied_error(status.name, seen.at_ms)
                 for level in levels_of(seen.at_ms, status):
                     self._add_level(level)
+
+    def _with_job_exit(self, status: ServiceStatus) -> ServiceStatus:
+        """Count a clean exit as expected if the settings declare the service a job."""
+        spec = self.manifest.spec(status.name) if status.exit == UNEXPECTED_EXIT else None
+        if spec is None or not spec.job or status.life is None:
+            return status
+        life = msgspec.structs.replace(status.life, state=ProcessLifecycleState.ENDED)
+        return msgspec.structs.replace(status, exit=CLEAN_EXIT, life=life)
 
     def _is_there(self, status: ServiceStatus, at_ms: int) -> bool:
         """Update a service's lifecycle and check whether it is alive or is expected to be down.

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.core.lifecycle import ContainerHealth
+from engine.core.lifecycle import CLEAN_EXIT, UNEXPECTED_EXIT, ContainerHealth
 from engine.topology.proxy.container_records import ContainerRecord, ContainerState
 from engine.topology.proxy.model import Address
 from engine.walk.model import WalkedService
@@ -29,6 +29,8 @@ def with_records(
     first, running = own[0], [it for it in own if it.is_running]
     has_just_crashed = first.restart_count > 0 and now_s - first.started_s < JUST_CRASHED_S
     is_running = first.is_running and (service.is_running or not has_just_crashed)
+    is_unexpected = (first.exit, service.exit) == (CLEAN_EXIT, UNEXPECTED_EXIT)
+    ended = service.exit if is_unexpected else first.exit or service.exit
     return replace(
         service,
         records=tuple(own),
@@ -36,7 +38,7 @@ def with_records(
         containers=tuple(it.name for it in running or own if it.id),
         pids=(tuple(it.pid for it in running if it.pid) or service.pids) if is_running else (),
         is_running=is_running,
-        exit="" if is_running else first.exit or service.exit,
+        exit="" if is_running else ended,
         was_stopped=first.state is ContainerState.STOPPED or (service.was_stopped and not running),
         has_just_crashed=has_just_crashed,
         read_s=now_s,

@@ -160,6 +160,8 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """Whether its platform has just restarted it, so that the previous run explains more."""
     read_s: float = 0
     """The Unix time of ``records``."""
+    is_recycled: bool = False
+    """Whether it keeps exiting with 0 and being restarted. Only its log shows whether it works."""
 
     @property
     def record(self) -> ContainerRecord | None:

@@ -9,6 +9,7 @@ from engine.checks.model import CheckedObject
 from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import INVALID_CONFIGURATION
 from engine.core.exit_codes import exit_in
+from engine.core.lifecycle import UNEXPECTED_EXIT
 from engine.topology.proxy.container_records import ContainerState
 from engine.walk.container_causes import absence
 from engine.walk.errors import MAX_LINE_CHARS, LoggedError, decisive_error, errors_in, quoted
@@ -19,6 +20,8 @@ from engine.walk.relevance import is_reported, lines_after, rival_of, unsurvived
 from engine.walk.suspects import blamed_file, newest_changes, suspected, unproven_cause
 
 MAX_ERRORS = 6
+FINAL_LINES = 3
+"""An earlier error did not end a process that exited with 0."""
 _NOT_IMITATED = "the test lacks the network, the credentials and the confinement of the service"
 
 
@@ -57,12 +60,26 @@ class StartTests:
             ContainerState.CREATED,
         ):
             return replace(absence(service.record), services=(name,))
+        if service.exit == UNEXPECTED_EXIT and not service.was_stopped:
+            return self._why_ended(service)
         if not service.was_stopped:
             return killed(service) or self.why_no_start(service)
         if (unmet := self._unit_path(name)) and unmet.is_confirmed:
             return unmet
         summary, kind = f"{name} was stopped.", walk_causes.STOPPED.id
         return self.with_start(Cause(True, subject, summary, "", (name,), check=kind), service)
+
+    def _why_ended(self, service: WalkedService) -> Cause:
+        name, subject = service.name, CheckedObject("service", service.name)
+        policy = "Its restart policy does not start it again after a clean exit."
+        lines = self._system.last_lines(name)
+        own = [it for it in lines if it.strip() and not it.startswith(f"{service.unit}: ")]
+        if errors := errors_in(own[-FINAL_LINES:]):
+            return self._explain(service, errors, is_test=False).with_evidence(policy)
+        self._mentions.unread_logs(name)
+        summary, kind = f"{name} has exited with {service.exit}.", walk_causes.EXITED.id
+        cause = Cause(True, subject, summary, service.log_command, (name,), check=kind)
+        return self.with_start(cause.with_evidence(policy), service)
 
     def with_start(self, cause: Cause, service: WalkedService, socket: str = "") -> Cause:
         """Add the command that starts a service or creates its ``socket`` again, unless that would fail."""

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from engine.agents.changes.container_starts import awaits_route, is_host_overloaded
 from engine.agents.changes.other_causes import Surroundings
+from engine.agents.changes.progress import ProgressWatch
 from engine.agents.changes.projects import failing_other_projects
 from engine.changes.model import ChangeReadings, Period, RouteReadings
 from engine.changes.verdicts.outages import outage_periods
@@ -74,6 +75,7 @@ class EvidenceCollector:
         """Note how the service worked before the change, which was made at ``made_ms``."""
         self._window = window
         self._service = ServiceName(readings.service)
+        self._progress = ProgressWatch(window, readings)
         self._calls: dict[Link, RouteReadings] = {}
         self._settled_ms = readings.settled_ms
         self._has_worked = self._has_listened = self._failed_at_once = False
@@ -194,6 +196,8 @@ class EvidenceCollector:
             new_exceptions=exceptions,
             repeats_exceptions=repeats,
             throwing_ms=self._throwing_ms(readings, exceptions, now_ms),
+            has_stopped_work=self._progress.has_stopped(readings, now_ms),
+            awaits_work=self._progress.is_awaited(readings, now_ms),
             effects=around.effects,
             other_findings=around.other_findings,
             is_out_of_memory=around.is_out_of_memory,

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from engine.agents.changes.delayed_watch import is_still_judged
 from engine.agents.changes.other_causes import survey
 from engine.agents.changes.watch import UNDECIDED, DeploymentWatch, leak_standing
@@ -140,6 +142,9 @@ class ChangeJudge:
         service = ServiceName(readings.service)
         records = {it: record for it in readings.changes if (record := self._record(it))}
         kinds = tuple(it.kind for it in records.values())
+        if is_undo := any(map(_is_own, records.values())):
+            # An undo adds no code, and its baseline is the memory of the broken release.
+            readings = replace(readings, memory_after=replace(readings.memory_after, growth_kib=0))
         earlier = self._window.changes.suspicions.get(readings.change)
         is_reverted = any(self._agreed[it].reverted_by for it in records if it in self._agreed)
         if earlier is not None and self._is_being_undone(readings.change):
@@ -152,7 +157,7 @@ class ChangeJudge:
             judgement, standing = UNDECIDED
         else:
             judgement, standing = self._judge_current(readings, kinds, now_ms)
-        if is_reverted or any(map(_is_own, records.values())):
+        if is_reverted or is_undo:
             standing = Standing.CLEARED
         is_requested = not (is_reverted or readings.is_superseded) and any(
             self._is_requested(self._agreed[it]) for it in records if it in self._agreed

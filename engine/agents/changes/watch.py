@@ -108,6 +108,8 @@ class DeploymentWatch:
         # The first requests for a route may come long after a deployment.
         if found.reason is Reason.ERRORS:
             is_in_time = earlier is not ChangeVerdict.HEALTHY or age_ms < TRAFFIC_WATCH_MS
+        elif found.reason is Reason.WORK_STOPPED:  # An idle worker is healthy until a job arrives.
+            is_in_time = self._is_young
         else:
             is_in_time = earlier is not ChangeVerdict.HEALTHY and self._is_young
         if not is_in_time and earlier is not ChangeVerdict.UNHEALTHY:

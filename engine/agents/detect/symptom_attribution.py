@@ -54,6 +54,8 @@ class _IncidentSymptoms(msgspec.Struct):
     since: Now
     """When that number last changed."""
     places: set[SymptomLocation]
+    victims: set[SignalId] = set()
+    """The signals of the services that have logged the fault of the incident's data store."""
 
 
 class SymptomAttributor:
@@ -117,6 +119,8 @@ class SymptomAttributor:
             explained = _explained_signals(within, scope, known.places, manifest)
             explained |= self.findings.signals_of(incident)
             explained |= self._logs_of_same_disk(incident, anomalies, now.unix_ms)
+            known.victims = self._victims_of_store(incident, anomalies, known.victims, now.unix_ms)
+            explained |= known.victims
             callers = {it[0] for it in known.places if is_external_caller(it[0], manifest)}
             if callers or is_user_facing(incident, manifest):
                 self.felt[incident.key] = scope
@@ -167,6 +171,43 @@ class SymptomAttributor:
             and it.signal.service in local
             and (line := find_cause_line(window, it.signal.service, now_ms)) is not None
             and line.cause == check.cause
+        }
+
+    def _victims_of_store(
+        self,
+        incident: IncidentLifecycleState,
+        anomalies: Sequence[Anomaly],
+        known: Collection[SignalId],
+        now_ms: int,
+    ) -> set[SignalId]:
+        """Return the log signals and the exits of services that report the fault of the incident's store.
+
+        A client meets the fault only at its next write. One with short connections has no known call.
+        """
+        cause, window, manifest = (
+            self.findings.cause_of(incident),
+            self._window,
+            self._council.manifest,
+        )
+        spec = manifest.spec(cause.service) if cause is not None else None
+        if cause is None or spec is None or not (spec.stateful and cause.finding.check.cause):
+            return set()
+        if all(it.digest != cause.finding.digest for it in window.checks.critical(now_ms)):
+            return set()
+        is_only = sum(it.kind == spec.kind for it in manifest.service) == 1
+
+        def is_victim(signal: SignalId) -> bool:
+            lines = window.logs(signal.service, now_ms - PROBED_SYMPTOM_DELAY_MS, now_ms)
+            logged = {it.cause for it in lines if it.cause}
+            # A process that has exited cannot repeat its line.
+            return logged == {cause.finding.check.cause} if logged else signal in known
+
+        return {
+            it.signal
+            for it in anomalies
+            if it.signal.kind in (SignalKind.LOGS, SignalKind.LIVENESS)
+            and (is_only or it.signal.service in manifest.callers_of(spec.name))
+            and is_victim(it.signal)
         }
 
     def _sharing_release(

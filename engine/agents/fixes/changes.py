@@ -48,7 +48,12 @@ from engine.core.types import (
 )
 from engine.diagnosis.hypotheses import SUSPECTED_PERMILLE, change_hypothesis
 from engine.symptoms.call_graph import with_dependencies
-from engine.symptoms.change_suspects import SAME_RELEASE_MS, deployed_together, judged_release
+from engine.symptoms.change_suspects import (
+    SAME_RELEASE_MS,
+    deployed_together,
+    is_same_switch,
+    judged_release,
+)
 from engine.symptoms.change_suspects import suspected as suspected_deployments
 from engine.symptoms.instance_health import is_healthy
 from engine.symptoms.suppression import is_stopped
@@ -82,12 +87,19 @@ class RevertRemedy(Remedy):
     def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
         """Add the reverts of the services that got the same release, or that the same edit broke.
 
-        A service is left out if it would make the plan wait for an approval that ``action`` does not need.
+        A service is left out if it would make the plan wait for an approval that ``action`` does not
+        need, unless it runs from the same release link and no server's callers would have to wait.
         """
         blamed = None if _restores_permissions(action) else _suspect(view)
         others = _companions(blamed, view) if blamed else []
         mode = _mode((action,), view)
-        others = [it for it in others if _mode((action, it), view) is mode]
+        linked = _linked_workers(blamed, view) if blamed else ()
+        others = [
+            it
+            for it in others
+            if (joint := _mode((action, it), view)) is mode
+            or (joint is Policy.ASK and it.service in linked)
+        ]
         steps, machine = [action], view.machine
         # The failing instances come first, so that a healthy one is interrupted last.
         for it in sorted(others, key=lambda it: is_healthy(view.window, it.service, view.now_ms)):
@@ -148,8 +160,13 @@ class RevertRemedy(Remedy):
             it.standing is Standing.BLAMED
             for it in (*deployed_together(window, own), *_edited_together(window, own))
         )
+        begun = _unloaded_undo(window, action.service)
+        is_begun = begun is not None and (begun.old, begun.new) == (
+            action.expected,
+            action.restored,
+        )
         return window.changes.is_current(action.service, now_ms) and (
-            state.current != action.expected
+            (state.current != action.expected and not is_begun)
             or not set(state.risks_of(action.restored)).issubset(action.risks)
             or (action.restored in state.before_migration and not action.has_migration)
             or (has_passed and not is_shared)
@@ -293,6 +310,24 @@ def _companions(blamed: Suspicion, view: IncidentView) -> list[RevertChange]:
     return list(found.values())
 
 
+def _linked_workers(blamed: Suspicion, view: IncidentView) -> set[ServiceName]:
+    """Return the services that share the release link of a blamed service that nothing calls."""
+    if view.machine.manifest.is_server(blamed.service):
+        return set()
+    together = deployed_together(view.window, blamed)
+    return {it.service for it in together if is_same_switch(view.window, it, blamed)}
+
+
+def _unloaded_undo(window: SlidingWindow, service: ServiceName) -> ChangeObserved | None:
+    """Return the undo that has restored a service's shared files without restarting the service."""
+    state = window.changes.state(service)
+    for change in reversed(window.changes.of(service)):
+        if isinstance(it := change.record, ChangeObserved) and it.old != it.new:
+            is_pending = it.by is ChangeInitiator.SWARM and not change.loaded_ms
+            return it if is_pending and state and state.current == it.new else None
+    return None
+
+
 def _edited_together(window: SlidingWindow, deployment: Suspicion) -> list[Suspicion]:
     """Return the deployments of the project's other services whose variables changed at the same time."""
     return [
@@ -329,15 +364,13 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
         return None
     if not _NEVER_REVERTED.isdisjoint(deployment.kinds):
         return None
-    history = [
-        (it.id, it.record)
-        for it in view.machine.service_changes.get(service, ())
-        if isinstance(it.record, ChangeObserved) and it.record.old != it.record.new
-    ]
+    begun = _unloaded_undo(view.window, service)
+    running = begun.old if begun else state.current
+    history = _history_before(begun, service, view)
     ids = [change for change, _ in history]
     own = [at for at, change in enumerate(ids) if change in deployment.changes]
     if deployment.changes[0] not in ids or not any(
-        it.new == state.current for _, it in history[own[0] :]
+        it.new == running for _, it in history[own[0] :]
     ):
         return None  # The change cannot be restored, or the ledger lacks the newest change.
     if not all(_may_undo(change, deployment, view) for change in ids[own[0] :]):
@@ -347,7 +380,7 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
         first -= 1
     undone = [record for _, record in history[first:]]
     restored = undone[0].old
-    if restored == state.current or restored not in state.restorable:
+    if restored == running or restored not in ((begun.new,) if begun else state.restorable):
         return None
     if any(it.by is ChangeInitiator.SWARM for it in undone):
         return None
@@ -369,12 +402,26 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
     return RevertChange(
         service,
         deployment.changes[0],
-        state.current,
+        running,
         restored,
         has_migration,
         restores_secret,
         risks,
     )
+
+
+def _history_before(
+    undo: ChangeObserved | None, service: ServiceName, view: IncidentView
+) -> list[tuple[Digest, ChangeObserved]]:
+    """Return the ledger's restorable changes of a service, without those of its unloaded ``undo``."""
+    history = [
+        (it.id, it.record)
+        for it in view.machine.service_changes.get(service, ())
+        if isinstance(it.record, ChangeObserved) and it.record.old != it.record.new
+    ]
+    while undo and history and (history[-1][1].old, history[-1][1].new) == (undo.old, undo.new):
+        history.pop()
+    return history
 
 
 def _data_risks(undone: Sequence[ChangeObserved], view: IncidentView) -> tuple[str, ...]:

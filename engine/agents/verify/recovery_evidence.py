@@ -1,4 +1,4 @@
-"""Tracks whether requests have succeeded where they failed, and whether fixes last. No I/O."""
+"""Tracks whether requests and jobs have succeeded where they failed, and whether fixes last. No I/O."""
 
 from collections.abc import Iterator
 
@@ -21,9 +21,13 @@ from engine.symptoms.exception_surges import ERROR_LEVELS, own_error_spike
 from engine.symptoms.recovery import ALARM_PERMILLE
 from engine.symptoms.sustained_anomalies import onsets_ms
 from engine.telemetry.sliding_window import SlidingWindow
+from engine.topology.health import Availability
 
 PROBATION_MS = 900_000
 """How long a fault must stay away before its fix earns trust."""
+STALL_LAG_MS = 20_000
+AWAIT_WORK_MS = 60_000
+"""How long an incident waits for a worker's next job. An idle worker has not failed."""
 
 
 class RecoveryEvidence:
@@ -47,6 +51,8 @@ class RecoveryEvidence:
         """For each service whose log alone opened an incident, when it last logged the fault."""
         self._served_ms: dict[ServiceName, int] = {}
         """When a request or probe of each of those services last succeeded."""
+        self._stalled_ms: dict[ServiceName, int] = {}
+        """When each suspected worker was last reported as stalled, unless it has made progress since."""
         self._relearned_ms: dict[IncidentKey, int] = {}
         """When a symptom of each incident was last about to become the baseline."""
         self._probation_ms: dict[IncidentKey, int] = {}
@@ -81,6 +87,8 @@ class RecoveryEvidence:
         logged = {name for it in incidents for name in self._logging_services(it)}
         self._logged_ms = {it: self._last_logged_fault_ms(it, now_ms) for it in logged}
         self._served_ms = {it: self._last_success_ms(it, now_ms) for it in logged}
+        workers = {name for it in incidents for name in causes_of(it)}
+        self._stalled_ms = {it: self._last_stall_ms(it, now_ms) for it in workers}
         self._relearned_ms = {
             key: at_ms
             for key, at_ms in self._relearned_ms.items()
@@ -102,16 +110,18 @@ class RecoveryEvidence:
         return max(self._failed_ms.get(incident.key, ()), default=0)
 
     def awaits_success(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
-        """Check whether ``incident`` must stay open until requests succeed where they failed."""
+        """Check whether ``incident`` must stay open until requests or jobs succeed where they failed."""
+        if any(
+            now_ms - failed_ms < AWAIT_WORK_MS and self._progress_ms(service, now_ms)
+            for service, failed_ms in self._without_success(incident)
+        ):
+            return True
         return any(now_ms - it < AWAIT_SUCCESS_MS for it in self._failed_ms.get(incident.key, ()))
 
     def is_missing(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
         """Check whether something that failed has only fallen silent or become the baseline."""
         is_silent = any(now_ms - it > WINDOW_MS for it in self._failed_ms.get(incident.key, ()))
-        is_silent |= any(
-            self._served_ms.get(it, 0) <= self._logged_ms.get(it, 0)
-            for it in self._logging_services(incident)
-        )
+        is_silent |= any(self._without_success(incident))
         is_baseline = incident.key in self._relearned_ms or any(
             is_slowness_learned(it, self._window) for it in incident.anomalies
         )
@@ -127,6 +137,32 @@ class RecoveryEvidence:
             for key, since_ms in self._probation_ms.items()
             if now_ms - since_ms >= PROBATION_MS and key not in relapsed
         ]
+
+    def _without_success(
+        self, incident: IncidentLifecycleState
+    ) -> Iterator[tuple[ServiceName, int]]:
+        """Yield each service with the time of a logged fault or a stall that no success has followed."""
+        for it in self._logging_services(incident):
+            if self._served_ms.get(it, 0) <= (logged_ms := self._logged_ms.get(it, 0)):
+                yield it, logged_ms
+        yield from (
+            (it, at_ms) for it in causes_of(incident) if (at_ms := self._stalled_ms.get(it))
+        )
+
+    def _progress_ms(self, service: ServiceName, now_ms: int) -> int:
+        """Return when a worker or one of its queues last made progress, or 0."""
+        rows = self._window.checks.work_of(service, now_ms)
+        own = (it for it in rows if not it.consumers[1:])  # Another consumer may move a queue.
+        return max((it.succeeded_ms for it in own), default=0)
+
+    def _last_stall_ms(self, service: ServiceName, now_ms: int) -> int:
+        rows = self._window.checks.work_of(service, now_ms)
+        if any(it.state is Availability.DOWN and not it.consumers for it in rows):
+            return now_ms
+        stalled_ms = self._stalled_ms.get(service, 0)
+        # A stall is still reported until the next run of its check.
+        has_resumed = self._progress_ms(service, now_ms) > stalled_ms - STALL_LAG_MS
+        return 0 if has_resumed else stalled_ms
 
     def _logged_failures(
         self, incident: IncidentLifecycleState, now_ms: int
@@ -206,7 +242,7 @@ class RecoveryEvidence:
         return max(times, default=known_ms)
 
     def _last_success_ms(self, service: ServiceName, now_ms: int) -> int:
-        """Return when a health check, site probe, call or logged request of ``service`` last succeeded, or 0."""
+        """Return when a health check, site probe, call, request or job of ``service`` last succeeded, or 0."""
         window, since_ms = self._window, now_ms - WINDOW_MS
         calls = (
             step.begin_ms - series.lag_ms
@@ -228,7 +264,10 @@ class RecoveryEvidence:
             for name in it.callees
         }
         probes = (window.checks.site_recovered_ms.get(it, 0) for it in (service, *behind))
-        return max((self._served_ms.get(service, 0), *healthy, *calls, *requests, *probes))
+        worked_ms = self._progress_ms(service, now_ms)
+        return max(
+            (self._served_ms.get(service, 0), worked_ms, *healthy, *calls, *requests, *probes)
+        )
 
     def _called_services(self, incident: IncidentLifecycleState) -> set[ServiceName]:
         """Return the services whose failed calls, in traces or request metrics, opened ``incident``."""

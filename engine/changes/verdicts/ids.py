@@ -44,6 +44,7 @@ class Reason(StrEnum):
     NEW_EXCEPTIONS = "new-exceptions"
     MEMORY_GROWTH = "memory-growth"
     NEW_FINDING = "new-finding"
+    WORK_STOPPED = "work-stopped"
     ALARM = "alarm"
     NEARBY_FAILURE = "nearby-failure"
 

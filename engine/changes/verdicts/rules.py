@@ -111,6 +111,10 @@ class AgentEvidence(msgspec.Struct, frozen=True, kw_only=True):
     """Whether that error has status 200, so that successes in the access log do not contradict it."""
     unrouted_ms: int = 0
     """When the start of the service's container last explained why requests did not reach it, or 0."""
+    has_stopped_work: bool = False
+    """Whether the worker or its queue has stalled ever since the deployment."""
+    awaits_work: bool = False
+    """Whether earlier progress has not resumed, although there may be work to do."""
 
 
 class _RouteTest(NamedTuple):
@@ -408,7 +412,7 @@ def _harm(
         return Reason.LATENCY
     if own.repeats_exceptions and served.requests < MIN_REQUESTS:
         return Reason.NEW_EXCEPTIONS
-    return None
+    return Reason.WORK_STOPPED if own.has_stopped_work else None
 
 
 def _is_answered(test: _RouteTest) -> bool:
@@ -497,7 +501,7 @@ def _doubt(
     served = _served([it for it in tests if not it.is_probe])
     has_routes = own.needs_traffic or any(it.before.requests for it in readings.routes)
     is_idle = has_routes and served.requests - served.failed < MIN_REQUESTS
-    return Reason.TOO_LITTLE_TRAFFIC if is_idle else None
+    return Reason.TOO_LITTLE_TRAFFIC if is_idle or own.awaits_work else None
 
 
 def _is_doubtful(readings: ChangeReadings, own: AgentEvidence, tests: Sequence[_RouteTest]) -> bool:

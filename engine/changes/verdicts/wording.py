@@ -21,6 +21,7 @@ REASONS: Mapping[str, str] = {
     Reason.NEW_EXCEPTIONS: "The service has repeatedly logged new errors since the change.",
     Reason.MEMORY_GROWTH: "The service's memory has grown steadily since the change.",
     Reason.NEW_FINDING: "A direct check has found a problem that began with the change.",
+    Reason.WORK_STOPPED: "The service's background work has stopped or failed since the change.",
     Reason.TOO_LITTLE_TRAFFIC: "There has been too little traffic to judge the change.",
     Reason.NOT_LOADED: "The service has not loaded the change yet. Reload or restart the service.",
     Reason.FAILED_BEFORE: "The service fails, but its failures began before the change.",

@@ -10,7 +10,7 @@ from urllib.parse import quote
 import msgspec
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
-from engine.core.lifecycle import ActionHold
+from engine.core.lifecycle import UNEXPECTED_EXIT, ActionHold, OrchestratorPhase
 from engine.host import clock, identity
 from engine.host.halted import is_halted
 from engine.host.processes import proc_text
@@ -21,6 +21,7 @@ from engine.integrations.docker.replicas import (
     current,
     deploying,
     findings,
+    has_quit,
     replica_statuses,
 )
 from engine.integrations.docker.spec import Json
@@ -142,6 +143,13 @@ class ContainerReader:
                 looks[service] = _not_found_error(binding, listed)
                 continue
             look = _look(binding, containers, ends)
+            # The event of a manual stop may follow that of the exit.
+            if now_ms - look.ended_ms > EXIT_EVENTS_DELAY_MS and all(
+                has_quit(it, ends[it.id], everything.values()) for it in containers
+            ):
+                look = msgspec.structs.replace(
+                    look, exit=UNEXPECTED_EXIT, phase=OrchestratorPhase.NONE
+                )
             is_busy = any(it.labels.get(PROJECT) in busy for it in containers)
             looks[service] = msgspec.structs.replace(
                 look,

@@ -24,6 +24,8 @@ from engine.integrations.docker.state import (
 __all__ = ["conditions_of", "current", "deploying", "findings", "of_service", "replica_statuses"]
 
 DEPENDS_ON = "com.docker.compose.depends_on"
+LONG_RUN_MS = 300_000
+"""Migrations often have the policy ``on-failure`` too, so a shorter run counts as a job."""
 HEALTHY, COMPLETED = "service_healthy", "service_completed_successfully"
 """Two conditions of ``depends_on``."""
 CREATION_MS = 15_000
@@ -246,3 +248,19 @@ def _finding(
 def _plain(name: str) -> str:
     """Keep only the characters that Docker allows in a name, since it goes into a suggested command."""
     return "".join(it for it in name if it.isascii() and (it.isalnum() or it in "_.-"))[:MAX_NAME]
+
+
+def has_quit(
+    container: DockerContainer, end: ContainerExit, others: Iterable[DockerContainer]
+) -> bool:
+    """Check whether a long-running container has exited with 0, which its restart policy ignores."""
+    state, labels = container.state, container.labels
+    project = (it for it in others if it.labels.get(PROJECT) == labels.get(PROJECT))
+    return (
+        state.has_ended
+        and not (state.exit_code or state.error or state.stopped_by_user)
+        and end.by_hand is False
+        and container.host_config.restart_policy.name == "on-failure"
+        and unix_ms(state.finished_at) - unix_ms(state.started_at) >= LONG_RUN_MS
+        and all(conditions_of(it).get(labels.get(SERVICE, "")) != COMPLETED for it in project)
+    )

@@ -1,19 +1,25 @@
 """Reading of the state of all systemd units in one ``systemctl`` call."""
 
+import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
+from engine.core.lifecycle import CLEAN_EXIT, ON_DEMAND, OrchestratorPhase
 from engine.host import clock, identity
 from engine.host.processes import name_of
 from engine.host.procfs import ticks_per_second
+from engine.host.readings import NotRecordedError, reading
 from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.cgroups import main_processes, processes_in
 from engine.integrations.systemd.client import UnitEvents
+from engine.integrations.systemd.exits import PURPOSE, with_purpose
+from engine.integrations.systemd.packages import package_of
+from engine.integrations.systemd.selection import UnitFacts, came_with_package, definition_of
 from engine.integrations.systemd.state import (
     DEACTIVATED_MESSAGE_ID,
     EXITED_MESSAGE_ID,
@@ -21,6 +27,7 @@ from engine.integrations.systemd.state import (
     PROPERTIES,
     STOPPING_MESSAGE_ID,
     ended_by_itself,
+    entry_times_ms,
     has_ended_cleanly,
     has_runtime_limit,
     is_trigger_down,
@@ -40,6 +47,7 @@ from engine.platforms.release_links import live_release
 __all__ = ["UnitReader", "source"]
 
 
+MAX_CRASHES = 3
 SYSTEM_SOCKET = "/run/dbus/system_bus_socket"
 
 
@@ -91,6 +99,9 @@ class UnitReader:
         """For each unit, its last invocation ID and whether that exited without a stop request."""
         self._planned: dict[str, tuple[tuple[str, bool], bool]] = {}
         """For each unit, its invocation ID with whether it runs, and whether the last exit was planned."""
+        self._purposes: dict[str, tuple[Mapping[str, str], tuple[dict[str, str], bool]]] = {}
+        """For each inactive unit, its properties and the result of ``_read_purpose``."""
+        self._longest_ms: dict[str, int] = {}
 
     async def look(
         self, bindings: Mapping[str, Systemd]
@@ -114,6 +125,8 @@ class UnitReader:
                 may_be_planned = properties.get("Result", "success") in ("success", "timeout")
                 if may_be_planned and has_runtime_limit(properties):
                     seen = await self._with_planned_exit(binding, seen)
+                with suppress(NotRecordedError):
+                    seen = await self._with_history(binding, properties, seen)
                 found[service] = seen
             except StateUnavailableError as error:
                 found[service] = error
@@ -153,6 +166,24 @@ class UnitReader:
             last_exit=await self._last_exit(binding, seen),
             on_purpose=by_hand,
         )
+
+    async def _with_history(
+        self, binding: Systemd, shown: Mapping[str, str], seen: ObservedState
+    ) -> ObservedState:
+        """Add the crashes before the first poll, and whether an inactive unit should be running."""
+        unit, is_first = binding.unit, binding.unit not in self._longest_ms
+        until_ms = clock.time_ns() // 1_000_000 if seen.alive else seen.ended_ms
+        ran_ms = until_ms - seen.started_ms if seen.started_ms else 0
+        longest_ms = self._longest_ms[unit] = max(ran_ms, self._longest_ms.get(unit, 0))
+        if is_first and seen.alive and seen.restarts > 1:
+            return replace(seen, crashes_ms=await _read_crashes(binding, seen.restarts))
+        is_expected = seen.on_purpose or seen.exit == ON_DEMAND or shown.get("TriggeredBy")
+        if is_expected or shown.get("ActiveState") != "inactive":
+            return seen
+        if unit not in self._purposes or self._purposes[unit][0] != shown:
+            self._purposes[unit] = (shown, await _read_purpose(binding))
+        purpose, is_packaged = self._purposes[unit][1]
+        return with_purpose(seen, {**shown, **purpose}, longest_ms, is_packaged=is_packaged)
 
     async def _with_planned_exit(self, binding: Systemd, seen: ObservedState) -> ObservedState:
         """Count an exit at ``RuntimeMaxSec`` as clean if systemd starts the unit again."""
@@ -194,6 +225,21 @@ class UnitReader:
             by_itself = ended_by_itself(said)
             self._announced[binding.unit] = (seen.run, by_itself)
         return by_itself
+
+
+@reading("systemd.purpose", key=lambda it: [*it.systemctl, it.unit], is_optional=True)
+async def _read_purpose(binding: Systemd, /) -> tuple[dict[str, str], bool]:
+    """Return the properties in ``PURPOSE``, and whether a package has installed the unit."""
+    asked = (*binding.systemctl, "show", f"--property={','.join(PURPOSE)}", binding.unit)
+    unit = {"Id": binding.unit, **units_in(await tools.tool_stdout(asked))[0]}
+    package = await asyncio.to_thread(package_of, definition_of(unit))
+    return unit, came_with_package(unit, UnitFacts(package=package))
+
+
+@reading("systemd.crashes", key=lambda it, _: [*it.systemctl, it.unit], is_optional=True)
+async def _read_crashes(binding: Systemd, restarts: int, /) -> tuple[int, ...]:
+    """Return the times of a unit's last failures. A manual start resets ``restarts``."""
+    return entry_times_ms(await _journal(binding, min(restarts, MAX_CRASHES), FAILED_MESSAGE_ID))
 
 
 def _with_processes(

@@ -79,7 +79,7 @@ def definition_of(unit: Unit) -> str:
 
 def reason_to_omit(unit: Unit, facts: UnitFacts) -> str:
     """Return why a loaded unit is not a service, or an empty string if it is one."""
-    stem, is_packaged = stem_of(unit["Id"]), _is_packaged(unit, facts)
+    stem, is_packaged = stem_of(unit["Id"]), came_with_package(unit, facts)
     if unit.get("Description", "").startswith("Incident Commander: "):
         return PRODUCT
     if facts.is_manager or _MANAGERS.fullmatch(stem):
@@ -117,7 +117,7 @@ def _reason_without_behaviour(unit: Unit, facts: UnitFacts) -> str:
     if state in ("disabled", "masked") and unit.get("ActiveState") == "inactive":
         return DISABLED
     is_script = state == "generated" and unit.get("SubState") == "exited"
-    is_wanted = not _is_packaged(unit, facts) or _is_web_server(stem) or kind_of(stem)[1]
+    is_wanted = not came_with_package(unit, facts) or _is_web_server(stem) or kind_of(stem)[1]
     if is_wanted and unit.get("Type") != "oneshot" and not is_script:
         return ""
     if _has_failed(unit):
@@ -130,7 +130,7 @@ def _is_web_server(stem: str) -> bool:
     return is_proxy or _WEB_APPLICATIONS.fullmatch(stem) is not None
 
 
-def _is_packaged(unit: Unit, facts: UnitFacts) -> bool:
+def came_with_package(unit: Unit, facts: UnitFacts) -> bool:
     """Check whether a unit came with other software, and was not written for this machine."""
     path = definition_of(unit)
     if unit["Id"].startswith("snap.") or path.startswith("/run/"):

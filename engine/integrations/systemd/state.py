@@ -180,6 +180,12 @@ def last_exit_in(journal: str) -> str:
     return ""
 
 
+def entry_times_ms(journal: str) -> tuple[int, ...]:
+    """Return the Unix times of the journal's entries, oldest first."""
+    stamps = (str(it.get("__REALTIME_TIMESTAMP")) for it in _entries(journal))
+    return tuple(sorted(int(it) // 1_000 for it in stamps if it.isdecimal()))
+
+
 def ended_by_itself(journal: str) -> bool:
     """Check whether the journal shows an exit but no stop request."""
     said = {str(it.get("MESSAGE_ID")) for it in _entries(journal)}

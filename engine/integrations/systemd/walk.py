@@ -2,12 +2,13 @@
 
 import shlex
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from msgspec.structs import replace
 
 from engine.host import clock
 from engine.host.files import status_or_none
-from engine.host.readings import is_real
+from engine.host.readings import NotRecordedError, is_real, reading
 from engine.host.units import commands, read_unit, unit_user
 from engine.host.users import User
 from engine.integrations.systemd import walk_starts
@@ -105,8 +106,16 @@ class SystemdWalk(WalkPlatform):
     def output(self, service: WalkedService, since_s: float) -> Sequence[OutputLine]:
         if since_s not in self._since:  # One query serves all units.
             self._since[since_s] = self._journal([f"--since=@{since_s:.6f}"], MAX_JOURNAL_LINES)
+        if len(self._since[since_s]) >= MAX_JOURNAL_LINES:
+            with suppress(NotRecordedError):
+                return self._displaced_output(service, since_s)
         unit = service.unit or f"user/{service.user_unit}"
         return [OutputLine(it.at_s, it.text) for it in self._since[since_s] if it.unit == unit]
+
+    @reading("systemd.output", key=lambda _, service, __: service.name, is_optional=True)
+    def _displaced_output(self, service: WalkedService, since_s: float, /) -> list[OutputLine]:
+        """Return the output of a unit whose newest lines may be missing from the shared query."""
+        return list(self.own_output(service, since_s))
 
     def own_output(self, service: WalkedService, since_s: float) -> Sequence[OutputLine]:
         own = (
@@ -130,6 +139,10 @@ class SystemdWalk(WalkPlatform):
             own = f"_SYSTEMD_USER_UNIT={service.user_unit}"
             earlier = self._journal([f"--unit={service.unit}" if service.unit else own])
             since_s = found[0].at_s - CRASH_LOOP_S if found else 0
+            if found and self._unit(service).get("NRestarts", "0") != "0":
+                # The restart delay may be longer than that.
+                ends = (it.at_s for it in earlier if ": Main process exited" in it.text)
+                since_s = min(since_s, max(ends, default=found[0].at_s) - CRASH_LOOP_S)
             found = [it for it in earlier[-MAX_LOOP_LINES:] if it.at_s >= since_s]
         lines = [OutputLine(it.at_s, it.text) for it in found]
         return LastStart(lines, error is not None and not error.is_launchers, error is not None)

@@ -22,12 +22,14 @@ from engine.config.services import internal_name
 from engine.core.codec import Malformed
 from engine.core.lifecycle import CLEAN_EXIT
 from engine.host import clock
-from engine.topology.health import Availability, SiteHealth
+from engine.server.walks.failing_work import failing_span_s
+from engine.topology.health import Availability, SiteHealth, WorkKind
 from engine.topology.model import Site, SystemMap
 from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
 from engine.walk.container_causes import mount_text
 from engine.walk.dropped_sites import dropped_sites
+from engine.walk.inquiry import Symptom
 from engine.walk.model import Cause, FailedVisits, Step, StepResult, Walk, WalkedService
 from engine.walk.read.remote import FleetSystem
 from engine.walk.visits import failed_visits
@@ -127,6 +129,7 @@ class _Machine:
         self._services, self._probed, self._system = services, probed, system
         self._sites = report.system_map.sites if report.system_map else ()
         self._health, self._now_ms = {it.name: it for it in report.sites}, report.at_ms
+        self._workers = {it.service: it.state for it in report.work if it.kind is WorkKind.WORKER}
         mismatches = (it for it in report.findings if it.check == KEY_MISMATCH.id)
         self._without_tls = {site: it for it in mismatches for site in it.cause_sites}
         self._logged = defaultdict[tuple[str, str], list[LoggedRequest]](list)
@@ -198,7 +201,17 @@ class _Machine:
         return walk
 
     def service(self, name: str, tests_remote: bool) -> Walk:
-        return walk_service(name, self._services, self._system, tests_remote=tests_remote)
+        service, span_s = self._services[name], 0.0
+        if name in self._workers or service.is_recycled:
+            has_stalled = self._workers.get(name) is Availability.DOWN
+            span_s = failing_span_s(self._system.recent_lines(name), has_stalled=has_stalled)
+        if service.is_recycled and not (service.is_running or span_s):
+            return Walk(name, Availability.UNKNOWN, f"{name} waits for its restart", is_site=False)
+        symptom = Symptom(True, span_s=span_s) if span_s else None
+        walk = walk_service(name, self._services, self._system, symptom, tests_remote=tests_remote)
+        if span_s and walk.cause is not None:
+            return replace(walk, summary=f"The work of {name} keeps failing")
+        return walk
 
     def _visits(self, proxy: str, site: str, sites: Iterable[Site]) -> FailedVisits | None:
         up = (it.name for it in sites if self.health_of(it).state is Availability.UP)
@@ -235,7 +248,7 @@ def _has_failed(service: WalkedService, *, has_proxy: bool) -> bool:
         return False
     if service.was_stopped:
         return program_named(service.name) is not None and not has_proxy
-    return service.exit not in ("", CLEAN_EXIT)
+    return service.is_recycled or service.exit not in ("", CLEAN_EXIT)
 
 
 def _served(result: ProbeResult | None) -> ProbeResult | None:

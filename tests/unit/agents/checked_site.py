@@ -39,6 +39,7 @@ from engine.telemetry.samples import (
     StatusObservation,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.topology.health import WorkHealth
 from tests.cluster_harness import (
     AGENTS,
     MANIFEST,
@@ -129,6 +130,8 @@ class Site:
         self.failed = tuple[FailedRequests, ...]()
         """What has not recovered. It becomes idle while no request fails."""
         self.sockets = tuple[ServiceSockets, ...]()
+        self.work = tuple[WorkHealth, ...]
+        """Returns the progress of workers and queues."""
         self.submitted: list[Operation] = []
         self._totals = RequestTotals(service=PROXY, upstream=WEB)
         self._probes = self._failed_probes = 0
@@ -235,6 +238,7 @@ class Site:
                 collectors=(status,),
                 failed=self.failed,
                 sockets=self.sockets,
+                work=self.work(),
                 traffic=(
                     self._totals,
                     replace(self._totals, service=WEB, upstream="", is_entry=False),
