@@ -10,6 +10,7 @@ from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing, Suspicion
 from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import (
     Anomaly,
+    ChangeInitiator,
     ChangeKind,
     ChangeObserved,
     ServiceName,
@@ -166,6 +167,16 @@ def is_same_switch(window: SlidingWindow, one: Suspicion, other: Suspicion) -> b
         and (first.node, first.name) == (second.node, second.name)
         and abs(first.record.at_ms - second.record.at_ms) <= SAME_RELEASE_MS
     )
+
+
+def unloaded_undo(window: SlidingWindow, service: ServiceName) -> ChangeObserved | None:
+    """Return the undo that has restored a service's shared files without restarting the service."""
+    state = window.changes.state(service)
+    for change in reversed(window.changes.of(service)):
+        if isinstance(it := change.record, ChangeObserved) and it.old != it.new:
+            is_pending = it.by is ChangeInitiator.SWARM and not change.loaded_ms
+            return it if is_pending and state and state.current == it.new else None
+    return None
 
 
 def sharing_suspected_release(

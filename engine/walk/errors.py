@@ -161,7 +161,7 @@ def errors_in(lines: Sequence[str]) -> list[LoggedError]:
     """Return the different errors in ``lines``, the most decisive one first."""
     lines = [it[:MAX_LINE_CHARS].rstrip() for line in lines for it in _unpacked(line)]
     ranked = sorted((-weight, at) for at, it in enumerate(lines) if (weight := _weight(it)))
-    positions = [at for _, at in ranked]
+    positions = [at for _, at in ranked if not _is_fragment(lines, at)]
     # Java prints the innermost exception last, and Python prints it first.
     positions[:0] = [at for at, it in enumerate(lines) if it.startswith("Caused by: ")][-1:]
     found: dict[str, LoggedError] = {}
@@ -169,6 +169,13 @@ def errors_in(lines: Sequence[str]) -> list[LoggedError]:
         error = _error_at(lines, at)
         found.setdefault(error.key, error)
     return list(found.values())
+
+
+def _is_fragment(lines: Sequence[str], at: int) -> bool:
+    """Check for an exception's name whose colon and message a logger has put on separate lines."""
+    rest = lines[at + 1 : at + 3]
+    is_split = lines[at].endswith("Error") and len(rest) == 2 and rest[0].endswith(" :")
+    return is_split and _weight(rest[1]) > 0
 
 
 def severe_errors(lines: Sequence[str]) -> list[tuple[LoggedError, int]]:

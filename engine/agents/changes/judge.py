@@ -33,6 +33,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.diagnosis.scope import is_about_findings, scope_of
+from engine.symptoms.change_suspects import deployed_together, is_same_switch, unloaded_undo
 from engine.telemetry.sliding_window import SlidingWindow
 
 INTERVAL_MS = 1_000
@@ -97,6 +98,10 @@ class ChangeJudge:
         newer: dict[str, Suspicion] = {}
         for readings in sorted(self._deployments(now.unix_ms), key=lambda it: -it.started_ms):
             found = self._suspicion(readings, newer.get(readings.service), now.unix_ms)
+            if not readings.is_superseded and self._is_left_behind(found):
+                found = found._replace(
+                    standing=Standing.BLAMED, needs_incident=True, is_left_behind=True
+                )
             suspicions[readings.change] = found
             if window.changes.readings(readings.change) is not None:
                 newer[readings.service] = found
@@ -185,6 +190,22 @@ class ChangeJudge:
             needs_incident=is_requested
             or (standing is not Standing.CLEARED and harms_users and not readings.is_superseded),
             has_incident=self._has_incident(service, is_requested=is_requested),
+        )
+
+    def _is_left_behind(self, deployment: Suspicion) -> bool:
+        """Check whether a plan, which has few actions, has moved a service's link without restarting it."""
+        window, service = self._window, deployment.service
+        if unloaded_undo(window, service) is None:
+            return False
+        spec, status = window.manifest.spec(service), window.status(service)
+        reverted = {key for key, it in self._agreed.items() if it.reverted_by}
+        if not (spec and status and status.alive) or spec.job or deployment.changes[0] in reverted:
+            return False
+        return any(
+            it.changes[0] in reverted
+            and is_same_switch(window, it, deployment)
+            and not self._is_being_undone(it.changes[0])
+            for it in deployed_together(window, deployment)
         )
 
     def _is_being_undone(self, change: Digest) -> bool:

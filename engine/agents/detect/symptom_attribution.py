@@ -14,11 +14,12 @@ import msgspec
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.stopwatch import Now
+from engine.checks.work import WORKER_STALLED
 from engine.consensus.cluster.finding_refs import is_visitors
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
-from engine.core.types import Anomaly, IncidentKey, ServiceName, SignalId, SignalKind
+from engine.core.types import Anomaly, FaultKind, IncidentKey, ServiceName, SignalId, SignalKind
 from engine.diagnosis.direct_causes import cut_off_by
 from engine.diagnosis.scope import (
     IncidentScope,
@@ -29,6 +30,7 @@ from engine.diagnosis.scope import (
     scope_of,
 )
 from engine.symptoms.change_suspects import requested_undo_signals, sharing_suspected_release
+from engine.symptoms.finding_anomalies import signal_of
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.recovery import is_external_caller
 from engine.symptoms.site_outages import services_behind
@@ -119,6 +121,7 @@ class SymptomAttributor:
             explained = _explained_signals(within, scope, known.places, manifest)
             explained |= self.findings.signals_of(incident)
             explained |= self._logs_of_same_disk(incident, anomalies, now.unix_ms)
+            explained |= self._stalls_of(shared, now.unix_ms)
             known.victims = self._victims_of_store(incident, anomalies, known.victims, now.unix_ms)
             explained |= known.victims
             callers = {it[0] for it in known.places if is_external_caller(it[0], manifest)}
@@ -172,6 +175,15 @@ class SymptomAttributor:
             and (line := find_cause_line(window, it.signal.service, now_ms)) is not None
             and line.cause == check.cause
         }
+
+    def _stalls_of(self, services: Collection[ServiceName], now_ms: int) -> set[SignalId]:
+        """Return the signals of those ``services`` whose only findings are about stalled work."""
+        stalls, others = set[SignalId](), set[SignalId]()
+        for it in self._window.checks.critical(now_ms) if services else ():
+            is_stall = it.check.id == WORKER_STALLED.id or it.check.fault is FaultKind.BACKLOG
+            group = stalls if is_stall and it.service in services else others
+            group.add(signal_of(it, self._council.manifest))
+        return stalls - others
 
     def _victims_of_store(
         self,

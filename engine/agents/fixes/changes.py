@@ -6,7 +6,7 @@ from typing import TypeGuard
 from msgspec.structs import replace
 
 from engine.agents.changes.container_starts import is_container_starting
-from engine.agents.changes.other_causes import SIMULTANEOUS_MS
+from engine.agents.changes.other_causes import RECENT_MS, SIMULTANEOUS_MS
 from engine.agents.changes.projects import share_project
 from engine.agents.fixes.permissions import is_restore_outdated, permission_restores
 from engine.agents.fixes.refusals import turns_clients_away
@@ -53,8 +53,10 @@ from engine.symptoms.change_suspects import (
     deployed_together,
     is_same_switch,
     judged_release,
+    unloaded_undo,
 )
 from engine.symptoms.change_suspects import suspected as suspected_deployments
+from engine.symptoms.exception_surges import ERROR_LEVELS
 from engine.symptoms.instance_health import is_healthy
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
@@ -102,7 +104,7 @@ class RevertRemedy(Remedy):
         ]
         steps, machine = [action], view.machine
         # The failing instances come first, so that a healthy one is interrupted last.
-        for it in sorted(others, key=lambda it: is_healthy(view.window, it.service, view.now_ms)):
+        for it in sorted(others, key=lambda it: _seems_healthy(it.service, view)):
             nodes = [node_of(each, machine.manifest) for each in steps]
             if nodes.count(node_of(it, machine.manifest)) < machine.law.catalogue.most_actions:
                 steps.append(it)
@@ -160,7 +162,7 @@ class RevertRemedy(Remedy):
             it.standing is Standing.BLAMED
             for it in (*deployed_together(window, own), *_edited_together(window, own))
         )
-        begun = _unloaded_undo(window, action.service)
+        begun = unloaded_undo(window, action.service)
         is_begun = begun is not None and (begun.old, begun.new) == (
             action.expected,
             action.restored,
@@ -169,7 +171,7 @@ class RevertRemedy(Remedy):
             (state.current != action.expected and not is_begun)
             or not set(state.risks_of(action.restored)).issubset(action.risks)
             or (action.restored in state.before_migration and not action.has_migration)
-            or (has_passed and not is_shared)
+            or (has_passed and not (is_shared or is_begun))
         )
 
     def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:
@@ -179,7 +181,9 @@ class RevertRemedy(Remedy):
             return False
         agreed = find_change(view.machine, found.changes[0])
         is_agreed = agreed is not None and agreed.verdict is ChangeVerdict.UNHEALTHY
-        return found.standing is Standing.SUSPECT or not (is_agreed or found.is_requested)
+        return found.standing is Standing.SUSPECT or not (
+            is_agreed or found.is_requested or found.is_left_behind
+        )
 
 
 def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
@@ -212,6 +216,13 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
     )
 
 
+def _seems_healthy(service: ServiceName, view: IncidentView) -> tuple[bool, bool]:
+    """Return whether a service responds, and whether its log has no recent errors."""
+    lines = view.window.logs(service, view.now_ms - RECENT_MS, view.now_ms)
+    is_quiet = all(it.level not in ERROR_LEVELS for it in lines)
+    return is_healthy(view.window, service, view.now_ms), is_quiet
+
+
 def _covers(action: Repair, own: RevertChange) -> bool:
     """Check whether ``action`` is this agent's own undo, or only adds a refusal that another has seen."""
     return action in (own, replace(own, risks=merged_risks((own.risks, (REFUSED_REQUESTS,)))))
@@ -241,6 +252,8 @@ def _mode(actions: tuple[Repair, ...], view: IncidentView) -> Policy:
 
 def _is_justified(deployment: Suspicion, view: IncidentView) -> bool:
     """Check whether this agent blames a deployment, and the ledger or an operator agrees."""
+    if deployment.is_left_behind:
+        return True
     if deployment.standing is not Standing.BLAMED or deployment.is_requested:
         return deployment.is_requested
     agreed = find_change(view.machine, deployment.changes[0])
@@ -318,16 +331,6 @@ def _linked_workers(blamed: Suspicion, view: IncidentView) -> set[ServiceName]:
     return {it.service for it in together if is_same_switch(view.window, it, blamed)}
 
 
-def _unloaded_undo(window: SlidingWindow, service: ServiceName) -> ChangeObserved | None:
-    """Return the undo that has restored a service's shared files without restarting the service."""
-    state = window.changes.state(service)
-    for change in reversed(window.changes.of(service)):
-        if isinstance(it := change.record, ChangeObserved) and it.old != it.new:
-            is_pending = it.by is ChangeInitiator.SWARM and not change.loaded_ms
-            return it if is_pending and state and state.current == it.new else None
-    return None
-
-
 def _edited_together(window: SlidingWindow, deployment: Suspicion) -> list[Suspicion]:
     """Return the deployments of the project's other services whose variables changed at the same time."""
     return [
@@ -364,7 +367,7 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
         return None
     if not _NEVER_REVERTED.isdisjoint(deployment.kinds):
         return None
-    begun = _unloaded_undo(view.window, service)
+    begun = unloaded_undo(view.window, service)
     running = begun.old if begun else state.current
     history = _history_before(begun, service, view)
     ids = [change for change, _ in history]

@@ -79,6 +79,8 @@ class Suspicion(NamedTuple):
     """Whether the deployment harms users or its undo was requested."""
     has_incident: bool = False
     """Whether an open incident already covers the service."""
+    is_left_behind: bool = False
+    """Whether the service still runs a shared release that was undone for the other services."""
 
     @property
     def fault(self) -> FaultKind:

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from engine.changes.verdicts.ids import Reason
 from engine.checks.datastores.queues import STUCK_CONSUMER, UNCONSUMED
 from engine.checks.work import WORKER_STALLED
+from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.core.lifecycle import UNEXPECTED_EXIT
 from engine.core.types import ChangeVerdict
@@ -171,3 +172,19 @@ def test_a_worker_that_still_runs_an_undone_release_is_reverted_too():
     assert [(it.expected, it.restored) for it in site.reverted] == [
         (state_of(WORKER, 1), state_of(WORKER, 0))
     ]
+
+
+def test_a_release_of_more_services_than_a_plan_holds_is_undone_for_all():
+    specs = tuple(replace(it, kind="http", stateful=False) for it in FLEET.service)
+    site = DeployedSite(fleet=replace(FLEET, service=specs, call=FLEET.call[:1]))
+    names = {it.name for it in specs} - {PROXY}
+    for name in sorted(names):
+        site.deploy(breaks_one_page, name)
+    site.changes = [replace(it, name="/srv/current") for it in site.changes]
+    site.execute()
+    (left,) = names - {it.service for it in site.reverted}
+    site.change(left, is_loaded=False, version="1", to=state_of(left, 0))
+    site.execute()
+    site.run(60, step_s=2)
+    assert sorted(it.service for it in site.reverted) == sorted(names)
+    assert all(it.status is IncidentStatus.RECOVERED for it in site.incidents)

@@ -10,6 +10,7 @@ from engine.platforms.observed_state import ObservedState
 from engine.server.inspection import _keeps_crashing
 from engine.server.walks.failing_work import failing_span_s
 from engine.telemetry.log_redaction import redact_example
+from engine.walk.errors import decisive_error
 from engine.walk.model import LogLine
 from tests.unit.remediation.orchestrators.test_systemd_on_demand import EXITED, look
 
@@ -107,3 +108,8 @@ def test_a_quote_names_the_task_without_its_arguments(line):
 def test_the_path_in_a_failed_call_is_no_argument_of_a_task():
     line = "PHP message: fopen(/srv/a.txt): Permission denied"
     assert redact_example(line) == line
+
+
+def test_an_exception_that_a_logger_has_split_is_quoted_with_its_message():
+    parts = ("PermissionError", ": ", "[Errno 13] Permission denied: '/srv/a'")
+    assert decisive_error([f"[WARNING/Main] {it}" for it in parts]).paths == ("/srv/a",)
