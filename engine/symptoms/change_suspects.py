@@ -10,6 +10,7 @@ from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing, Suspicion
 from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import (
     Anomaly,
+    ChangeInitiator,
     ChangeKind,
     ChangeObserved,
     ServiceName,
@@ -139,6 +140,7 @@ def deployed_together(window: SlidingWindow, deployment: Suspicion) -> list[Susp
     """Return the deployments of other services that got the same release at the same time.
 
     The instances of one service may get it at any time, because a rolling deployment can be slow.
+    So may the services that share a release link, because each loads it at its own restart.
     """
     siblings = siblings_of(window.manifest, deployment.service)
     return [
@@ -148,9 +150,33 @@ def deployed_together(window: SlidingWindow, deployment: Suspicion) -> list[Susp
         and deployment.version
         and it.version == deployment.version
         and (
-            it.service in siblings or abs(it.started_ms - deployment.started_ms) <= SAME_RELEASE_MS
+            it.service in siblings
+            or is_same_switch(window, it, deployment)
+            or abs(it.started_ms - deployment.started_ms) <= SAME_RELEASE_MS
         )
     ]
+
+
+def is_same_switch(window: SlidingWindow, one: Suspicion, other: Suspicion) -> bool:
+    """Check whether two deployments come from one change of a path, such as a release link."""
+    first, second = (window.changes.by_id.get(it.changes[0]) for it in (one, other))
+    return (
+        first is not None
+        and second is not None
+        and first.name.startswith("/")
+        and (first.node, first.name) == (second.node, second.name)
+        and abs(first.record.at_ms - second.record.at_ms) <= SAME_RELEASE_MS
+    )
+
+
+def unloaded_undo(window: SlidingWindow, service: ServiceName) -> ChangeObserved | None:
+    """Return the undo that has restored a service's shared files without restarting the service."""
+    state = window.changes.state(service)
+    for change in reversed(window.changes.of(service)):
+        if isinstance(it := change.record, ChangeObserved) and it.old != it.new:
+            is_pending = it.by is ChangeInitiator.SWARM and not change.loaded_ms
+            return it if is_pending and state and state.current == it.new else None
+    return None
 
 
 def sharing_suspected_release(

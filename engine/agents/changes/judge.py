@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from engine.agents.changes.delayed_watch import is_still_judged
 from engine.agents.changes.other_causes import survey
 from engine.agents.changes.watch import UNDECIDED, DeploymentWatch, leak_standing
@@ -31,6 +33,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.diagnosis.scope import is_about_findings, scope_of
+from engine.symptoms.change_suspects import deployed_together, is_same_switch, unloaded_undo
 from engine.telemetry.sliding_window import SlidingWindow
 
 INTERVAL_MS = 1_000
@@ -95,6 +98,10 @@ class ChangeJudge:
         newer: dict[str, Suspicion] = {}
         for readings in sorted(self._deployments(now.unix_ms), key=lambda it: -it.started_ms):
             found = self._suspicion(readings, newer.get(readings.service), now.unix_ms)
+            if not readings.is_superseded and self._is_left_behind(found):
+                found = found._replace(
+                    standing=Standing.BLAMED, needs_incident=True, is_left_behind=True
+                )
             suspicions[readings.change] = found
             if window.changes.readings(readings.change) is not None:
                 newer[readings.service] = found
@@ -140,6 +147,9 @@ class ChangeJudge:
         service = ServiceName(readings.service)
         records = {it: record for it in readings.changes if (record := self._record(it))}
         kinds = tuple(it.kind for it in records.values())
+        if is_undo := any(map(_is_own, records.values())):
+            # An undo adds no code, and its baseline is the memory of the broken release.
+            readings = replace(readings, memory_after=replace(readings.memory_after, growth_kib=0))
         earlier = self._window.changes.suspicions.get(readings.change)
         is_reverted = any(self._agreed[it].reverted_by for it in records if it in self._agreed)
         if earlier is not None and self._is_being_undone(readings.change):
@@ -152,7 +162,7 @@ class ChangeJudge:
             judgement, standing = UNDECIDED
         else:
             judgement, standing = self._judge_current(readings, kinds, now_ms)
-        if is_reverted or any(map(_is_own, records.values())):
+        if is_reverted or is_undo:
             standing = Standing.CLEARED
         is_requested = not (is_reverted or readings.is_superseded) and any(
             self._is_requested(self._agreed[it]) for it in records if it in self._agreed
@@ -180,6 +190,22 @@ class ChangeJudge:
             needs_incident=is_requested
             or (standing is not Standing.CLEARED and harms_users and not readings.is_superseded),
             has_incident=self._has_incident(service, is_requested=is_requested),
+        )
+
+    def _is_left_behind(self, deployment: Suspicion) -> bool:
+        """Check whether a plan, which has few actions, has moved a service's link without restarting it."""
+        window, service = self._window, deployment.service
+        if unloaded_undo(window, service) is None:
+            return False
+        spec, status = window.manifest.spec(service), window.status(service)
+        reverted = {key for key, it in self._agreed.items() if it.reverted_by}
+        if not (spec and status and status.alive) or spec.job or deployment.changes[0] in reverted:
+            return False
+        return any(
+            it.changes[0] in reverted
+            and is_same_switch(window, it, deployment)
+            and not self._is_being_undone(it.changes[0])
+            for it in deployed_together(window, deployment)
         )
 
     def _is_being_undone(self, change: Digest) -> bool:

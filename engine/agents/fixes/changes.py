@@ -6,7 +6,7 @@ from typing import TypeGuard
 from msgspec.structs import replace
 
 from engine.agents.changes.container_starts import is_container_starting
-from engine.agents.changes.other_causes import SIMULTANEOUS_MS
+from engine.agents.changes.other_causes import RECENT_MS, SIMULTANEOUS_MS
 from engine.agents.changes.projects import share_project
 from engine.agents.fixes.permissions import is_restore_outdated, permission_restores
 from engine.agents.fixes.refusals import turns_clients_away
@@ -48,8 +48,15 @@ from engine.core.types import (
 )
 from engine.diagnosis.hypotheses import SUSPECTED_PERMILLE, change_hypothesis
 from engine.symptoms.call_graph import with_dependencies
-from engine.symptoms.change_suspects import SAME_RELEASE_MS, deployed_together, judged_release
+from engine.symptoms.change_suspects import (
+    SAME_RELEASE_MS,
+    deployed_together,
+    is_same_switch,
+    judged_release,
+    unloaded_undo,
+)
 from engine.symptoms.change_suspects import suspected as suspected_deployments
+from engine.symptoms.exception_surges import ERROR_LEVELS
 from engine.symptoms.instance_health import is_healthy
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
@@ -82,15 +89,22 @@ class RevertRemedy(Remedy):
     def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
         """Add the reverts of the services that got the same release, or that the same edit broke.
 
-        A service is left out if it would make the plan wait for an approval that ``action`` does not need.
+        A service is left out if it would make the plan wait for an approval that ``action`` does not
+        need, unless it runs from the same release link and no server's callers would have to wait.
         """
         blamed = None if _restores_permissions(action) else _suspect(view)
         others = _companions(blamed, view) if blamed else []
         mode = _mode((action,), view)
-        others = [it for it in others if _mode((action, it), view) is mode]
+        linked = _linked_workers(blamed, view) if blamed else ()
+        others = [
+            it
+            for it in others
+            if (joint := _mode((action, it), view)) is mode
+            or (joint is Policy.ASK and it.service in linked)
+        ]
         steps, machine = [action], view.machine
         # The failing instances come first, so that a healthy one is interrupted last.
-        for it in sorted(others, key=lambda it: is_healthy(view.window, it.service, view.now_ms)):
+        for it in sorted(others, key=lambda it: _seems_healthy(it.service, view)):
             nodes = [node_of(each, machine.manifest) for each in steps]
             if nodes.count(node_of(it, machine.manifest)) < machine.law.catalogue.most_actions:
                 steps.append(it)
@@ -148,11 +162,16 @@ class RevertRemedy(Remedy):
             it.standing is Standing.BLAMED
             for it in (*deployed_together(window, own), *_edited_together(window, own))
         )
+        begun = unloaded_undo(window, action.service)
+        is_begun = begun is not None and (begun.old, begun.new) == (
+            action.expected,
+            action.restored,
+        )
         return window.changes.is_current(action.service, now_ms) and (
-            state.current != action.expected
+            (state.current != action.expected and not is_begun)
             or not set(state.risks_of(action.restored)).issubset(action.risks)
             or (action.restored in state.before_migration and not action.has_migration)
-            or (has_passed and not is_shared)
+            or (has_passed and not (is_shared or is_begun))
         )
 
     def is_pending(self, hypothesis: Hypothesis, view: IncidentView) -> bool:
@@ -162,7 +181,9 @@ class RevertRemedy(Remedy):
             return False
         agreed = find_change(view.machine, found.changes[0])
         is_agreed = agreed is not None and agreed.verdict is ChangeVerdict.UNHEALTHY
-        return found.standing is Standing.SUSPECT or not (is_agreed or found.is_requested)
+        return found.standing is Standing.SUSPECT or not (
+            is_agreed or found.is_requested or found.is_left_behind
+        )
 
 
 def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
@@ -195,6 +216,13 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
     )
 
 
+def _seems_healthy(service: ServiceName, view: IncidentView) -> tuple[bool, bool]:
+    """Return whether a service responds, and whether its log has no recent errors."""
+    lines = view.window.logs(service, view.now_ms - RECENT_MS, view.now_ms)
+    is_quiet = all(it.level not in ERROR_LEVELS for it in lines)
+    return is_healthy(view.window, service, view.now_ms), is_quiet
+
+
 def _covers(action: Repair, own: RevertChange) -> bool:
     """Check whether ``action`` is this agent's own undo, or only adds a refusal that another has seen."""
     return action in (own, replace(own, risks=merged_risks((own.risks, (REFUSED_REQUESTS,)))))
@@ -224,6 +252,8 @@ def _mode(actions: tuple[Repair, ...], view: IncidentView) -> Policy:
 
 def _is_justified(deployment: Suspicion, view: IncidentView) -> bool:
     """Check whether this agent blames a deployment, and the ledger or an operator agrees."""
+    if deployment.is_left_behind:
+        return True
     if deployment.standing is not Standing.BLAMED or deployment.is_requested:
         return deployment.is_requested
     agreed = find_change(view.machine, deployment.changes[0])
@@ -293,6 +323,14 @@ def _companions(blamed: Suspicion, view: IncidentView) -> list[RevertChange]:
     return list(found.values())
 
 
+def _linked_workers(blamed: Suspicion, view: IncidentView) -> set[ServiceName]:
+    """Return the services that share the release link of a blamed service that nothing calls."""
+    if view.machine.manifest.is_server(blamed.service):
+        return set()
+    together = deployed_together(view.window, blamed)
+    return {it.service for it in together if is_same_switch(view.window, it, blamed)}
+
+
 def _edited_together(window: SlidingWindow, deployment: Suspicion) -> list[Suspicion]:
     """Return the deployments of the project's other services whose variables changed at the same time."""
     return [
@@ -329,15 +367,13 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
         return None
     if not _NEVER_REVERTED.isdisjoint(deployment.kinds):
         return None
-    history = [
-        (it.id, it.record)
-        for it in view.machine.service_changes.get(service, ())
-        if isinstance(it.record, ChangeObserved) and it.record.old != it.record.new
-    ]
+    begun = unloaded_undo(view.window, service)
+    running = begun.old if begun else state.current
+    history = _history_before(begun, service, view)
     ids = [change for change, _ in history]
     own = [at for at, change in enumerate(ids) if change in deployment.changes]
     if deployment.changes[0] not in ids or not any(
-        it.new == state.current for _, it in history[own[0] :]
+        it.new == running for _, it in history[own[0] :]
     ):
         return None  # The change cannot be restored, or the ledger lacks the newest change.
     if not all(_may_undo(change, deployment, view) for change in ids[own[0] :]):
@@ -347,7 +383,7 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
         first -= 1
     undone = [record for _, record in history[first:]]
     restored = undone[0].old
-    if restored == state.current or restored not in state.restorable:
+    if restored == running or restored not in ((begun.new,) if begun else state.restorable):
         return None
     if any(it.by is ChangeInitiator.SWARM for it in undone):
         return None
@@ -369,12 +405,26 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
     return RevertChange(
         service,
         deployment.changes[0],
-        state.current,
+        running,
         restored,
         has_migration,
         restores_secret,
         risks,
     )
+
+
+def _history_before(
+    undo: ChangeObserved | None, service: ServiceName, view: IncidentView
+) -> list[tuple[Digest, ChangeObserved]]:
+    """Return the ledger's restorable changes of a service, without those of its unloaded ``undo``."""
+    history = [
+        (it.id, it.record)
+        for it in view.machine.service_changes.get(service, ())
+        if isinstance(it.record, ChangeObserved) and it.record.old != it.record.new
+    ]
+    while undo and history and (history[-1][1].old, history[-1][1].new) == (undo.old, undo.new):
+        history.pop()
+    return history
 
 
 def _data_risks(undone: Sequence[ChangeObserved], view: IncidentView) -> tuple[str, ...]:
