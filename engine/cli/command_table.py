@@ -723,6 +723,12 @@ COMMANDS = (
         ("lab faults apps", "lab faults messy --seed 7 --count 25 --json faults.json"),
     ),
     Command(
+        "lab prevention",
+        "run slow faults on reference fleets, and count those that are fixed before they fail",
+        "lab.cli.prevention",
+        ("lab prevention", "lab prevention messy --only product"),
+    ),
+    Command(
         "lab replay",
         "run the agents on recorded incidents, and score their causes, plans and notifications",
         "lab.cli.replay",

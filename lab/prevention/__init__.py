@@ -1,0 +1,1 @@
+"""The measurement of how many slow faults are prevented. See ``docs/reference/prevention.md``."""
