@@ -9,6 +9,7 @@ from engine.consensus.cluster.generic_actions import is_exhausted_restart
 from engine.consensus.state_machine import Attempt, IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.service_changes import find_change
 from engine.core.types import (
+    FaultKind,
     GuardedAction,
     InstanceId,
     OutcomeKind,
@@ -234,3 +235,9 @@ def _is_gone(service: ServiceName, run: InstanceId, window: SlidingWindow) -> bo
         return False
     replaced = status.generation.started_ms > run.started_ms
     return replaced or (status.generation == run and not status.alive)
+
+
+def is_forecast_leak(incident: IncidentLifecycleState) -> bool:
+    """Check whether the incident's cause is a leak, which is expected to return after each restart."""
+    diagnosis = incident.last_conclusive_diagnosis
+    return diagnosis is not None and diagnosis.hypotheses[0].kind is FaultKind.LEAK

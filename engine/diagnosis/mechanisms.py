@@ -86,10 +86,9 @@ def threats(evidence: Evidence) -> Iterator[Candidate]:
     """Yield a finding that opened the incident and shows its own fix, as a filling disk can."""
     opening = {it.digest for it in evidence.outage.opened_by}
     for it in _critical(evidence):
-        if it.digest in opening and (it.cleanups or it.certificate_fix):
-            yield _from_finding(
-                Mechanism.THREAT, it, location_of(it, evidence.manifest), Strength.CONFIRMED
-            )
+        if it.digest in opening and (it.cleanups or it.certificate_fix or it.leaking_service):
+            service = it.leaking_service or location_of(it, evidence.manifest)
+            yield _from_finding(Mechanism.THREAT, it, service, Strength.CONFIRMED)
 
 
 def overloads(evidence: Evidence) -> Iterator[Candidate]:

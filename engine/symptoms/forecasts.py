@@ -2,6 +2,8 @@
 
 import msgspec
 
+from engine.checks.forecast import MINUTE_MS, URGENT_SHARE
+from engine.checks.host.leaks import LEAK
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecast
 from engine.core.types import (
     Anomaly,
@@ -34,7 +36,24 @@ def forecasts(window: SlidingWindow, now_ms: int) -> tuple[LimitForecast, ...]:
     """Return the forecasts of resources that will reach their limit, soonest first."""
     if window.is_stale(now_ms):
         return ()
-    return tuple(map(_forecast, window.outlook.standing(now_ms / 1_000)))
+    standing = window.outlook.standing(now_ms / 1_000)
+    return tuple(_forecast(it) for it in standing if not _is_left_to_check(it, window, now_ms))
+
+
+def has_leak_finding(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a direct check predicts that a leak in ``service`` will soon reach a limit."""
+    return any(it.leaking_service == service for it in window.checks.critical(now_ms))
+
+
+def _is_left_to_check(foreseen: ExhaustionForecast, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether a direct check reads the same resource, and there is time to see if it levels off."""
+    return (
+        foreseen.kind in (SignalKind.MEMORY, SignalKind.FILES)
+        and foreseen.share < URGENT_SHARE
+        and 1_000 * foreseen.crosses_s - now_ms > MINUTE_MS
+        and not window.is_rehearsal
+        and window.checks.has_run(LEAK.id, foreseen.service, now_ms)
+    )
 
 
 def _forecast(foreseen: ExhaustionForecast) -> LimitForecast:

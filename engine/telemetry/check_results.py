@@ -97,6 +97,12 @@ class TrackedFinding(NamedTuple):
         return self.check.role is CheckRole.CAUSE
 
     @property
+    def leaking_service(self) -> ServiceName:
+        """The service whose restart puts off a forecast failure: the only affected client, or else its own."""
+        is_leak = self.check.fault is FaultKind.LEAK and self.check.restart_helps
+        return next(iter(self.affected), self.service) if is_leak else ServiceName("")
+
+    @property
     def is_site_outage(self) -> bool:
         return self.check.id == SITE_DOWN.id
 

@@ -41,7 +41,7 @@ SETTLE_S = 8
 
 
 class UnattendedProduct(Product):
-    """An installation in ``auto`` mode whose operator approves nothing."""
+    """An installation in ``auto`` mode whose fixes are trusted, and whose operator approves nothing."""
 
     expendable: Sequence[str] = ()
 
@@ -51,6 +51,7 @@ class UnattendedProduct(Product):
     async def _connect(self) -> None:
         await super()._connect()
         settings = tomlkit.parse(self._settings.read_text()).unwrap()
+        settings["earns_trust"] = False
         settings.setdefault("checks", {})["expendable"] = list(self.expendable)
         self._settings.write_text(tomlkit.dumps(settings))
 

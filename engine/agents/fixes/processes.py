@@ -241,8 +241,13 @@ def actionable(hypotheses: Sequence[Hypothesis], view: Readings) -> list[Hypothe
 def _is_in_process(hypothesis: Hypothesis, status: ServiceStatus, view: Readings) -> bool:
     """Check whether a new process can end the fault."""
     match hypothesis.kind:
-        case FaultKind.CRASH | FaultKind.HANG | FaultKind.LEAK:
+        case FaultKind.CRASH | FaultKind.HANG:
             return True
+        case FaultKind.LEAK:
+            # A store's buffers grow by design, and its restart is an outage of all its clients.
+            return view.window.is_rehearsal or not _is_store(
+                hypothesis.service, view.window.manifest
+            )
         case FaultKind.ERRORS | FaultKind.SLOW:
             return not _is_cut_off(hypothesis, view)
         case FaultKind.USED_UP:

@@ -21,7 +21,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.symptoms.forecasts import FORECAST_PERMILLE, HORIZON_MS, forecasts
+from engine.symptoms.forecasts import FORECAST_PERMILLE, HORIZON_MS, forecasts, has_leak_finding
 from engine.symptoms.orchestrator_findings import has_failing_replica
 from engine.symptoms.probe_evidence import gets_no_answer
 from engine.symptoms.service_internals import settings_changed_ms
@@ -158,17 +158,17 @@ def _onset_contradicts_plan(plan: RemediationPlan, window: SlidingWindow, now_ms
 def _assess_leak(window: SlidingWindow, service: ServiceName, now_ms: int) -> PlanJudgement:
     """Assess whether this agent also forecasts that ``service`` will soon exhaust a resource."""
     near = [
-        forecast
+        forecast.signal
         for forecast in forecasts(window, now_ms)
         if forecast.signal.service == service and forecast.crosses_at_ms - now_ms <= HORIZON_MS
     ]
+    if has_leak_finding(window, service, now_ms):
+        near.append(SignalId(service, SignalKind.EVENTS))
     if not near:
         return PlanJudgement(
             AssessmentVerdict.ABSTAIN, 0, reason="it forecasts no exhausted resource"
         )
-    evidence = tuple(
-        HypothesisEvidence(forecast.signal, 5 * FORECAST_PERMILLE) for forecast in near[:8]
-    )
+    evidence = tuple(HypothesisEvidence(it, 5 * FORECAST_PERMILLE) for it in near[:8])
     return PlanJudgement(
         AssessmentVerdict.ACCEPT,
         FORECAST_PERMILLE,

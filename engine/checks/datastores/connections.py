@@ -1,10 +1,10 @@
 """The check for a store that runs out of connections. No I/O."""
 
-from collections import Counter, defaultdict, deque
+from collections import Counter, defaultdict
 from collections.abc import Sequence
-from itertools import pairwise
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.checks.datastores.advice import (
     StoreReading,
@@ -15,39 +15,24 @@ from engine.checks.datastores.fix_targets import SignalRight, client_target, clo
 from engine.checks.datastores.pool_holders import PoolHolders
 from engine.checks.datastores.sessions import Session, manual_fix
 from engine.checks.datastores.store import SQL_PERMISSION, Store
-from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration
+from engine.checks.forecast import CONDITION, HORIZONS, Forecast, Forecaster
+from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted
 from engine.core.types import FaultKind
 
 HIGH_SHARE = 0.9
 HIGH_FOR_MS = 30_000
-SAMPLE_EVERY_MS = 15_000
-MAX_SAMPLES = 120
-"""Half an hour of samples."""
-MIN_SAMPLES = 8
-"""Two minutes of samples. Pools fill faster than that after a deployment."""
-MAX_JUMP_SHARE = 0.75
-"""Growth is not steady if more than this share of it happened at once."""
-FORECAST_MS = 3_600_000
-URGENT_MS = 300_000
-"""Idle connections that will reach the limit within this time are closed before they do."""
-FAST_SAMPLE_EVERY_MS = 4_000
-FAST_SAMPLES = 8
-"""About 40 s of samples, which show a leak that is too fast for the slower samples."""
-URGENT_HOLD_MS = 60_000
-"""An urgent finding outlasts a pause in the growth by this long, so that it does not flap."""
+FAST_HORIZON = HORIZONS[0]._replace(window_ms=32_000)
+"""Closing idle connections does little harm, so a shorter trend justifies it."""
 
 CONNECTIONS = Check(
     id="datastore.connections",
     title="A data store has run out of connections, or soon will",
     why="The store refuses new clients, so requests and restarted services fail.",
     condition="The finding is critical if all connections for non-administrator clients are in use, "
-    "or the data store refuses clients because of its connection limit. The finding is also "
-    "critical if one client's idle connections to a SQL database grow steadily and will reach "
-    "the limit within 5 minutes. The finding is a "
-    "warning if 90 % of the allowed connections have been in use for 30 s. The finding is "
-    "also a warning if half of the allowed connections are in use and steady growth will "
-    "reach the limit within an hour. A role or a database that has reached its own "
+    "or the data store refuses clients because of its connection limit. The finding is a "
+    f"warning if 90 % of the allowed connections have been in use for 30 s. {CONDITION} "
+    "A role or a database that has reached its own "
     "connection limit also causes a warning. The finding is critical if one client's idle "
     "transactions hold most of an exhausted pool of PgBouncer.",
     unit="connections",
@@ -55,6 +40,18 @@ CONNECTIONS = Check(
     fault=FaultKind.USED_UP,
     cause="connections-used-up",
     follows=("database.blocked", "database.slow_queries"),
+)
+CONNECTION_LEAK = Check(
+    id="datastore.connection_leak",
+    title="A service leaks connections to a data store",
+    why="The store will refuse new clients.",
+    condition="This finding replaces a critical forecast of `datastore.connections` if the growing "
+    "connections are mostly idle, belong to one service, and no fix can close them in the store.",
+    unit="connections",
+    permission=permission_for(StoreReading.CLIENTS),
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.LEAK,
+    restart_helps=True,
 )
 POOL_EXHAUSTED = Check(
     id="pooler.exhausted",
@@ -85,12 +82,11 @@ class ConnectionHistory:
     """Earlier connection counts of one server."""
 
     def __init__(self) -> None:
-        self._samples: deque[tuple[int, int]] = deque(maxlen=MAX_SAMPLES)
+        self._forecaster = Forecaster(warms_up=True)
+        self._fast_forecaster = Forecaster([FAST_HORIZON], warms_up=True)
         self._high_since_ms: int | None = None
         self._refused: int | None = None
         self._was_full = False
-        self._fast_samples: deque[tuple[int, int]] = deque(maxlen=FAST_SAMPLES)
-        self._urgent_until_ms = 0
         self._holders = PoolHolders()
         self.holder: list[Session] = []
         """The sessions of the one client at fault in the last reading, if there is one."""
@@ -110,10 +106,7 @@ class ConnectionHistory:
         ``right`` is None for a store whose connections no fix closes.
         """
         self.holder = self._holders.holder(sessions, usage.limit, now_ms)
-        if not self._fast_samples or now_ms - self._fast_samples[-1][0] >= FAST_SAMPLE_EVERY_MS:
-            self._fast_samples.append((now_ms, usage.used))
-        if not self._samples or now_ms - self._samples[-1][0] >= SAMPLE_EVERY_MS:
-            self._samples.append((now_ms, usage.used))
+        ahead = self._forecast(usage, now_ms, can_close=right is not None)
         is_high = usage.used >= HIGH_SHARE * usage.limit
         if not is_high or self._high_since_ms is None:
             self._high_since_ms = now_ms if is_high else None
@@ -125,53 +118,25 @@ class ConnectionHistory:
         if self._was_full:
             summary += " and has refused new clients" if has_refused else ""
             severity = FindingSeverity.CRITICAL
-        elif right is not None and self._is_urgent(usage, now_ms):
-            summary += " and will run out within minutes"
-            severity = FindingSeverity.CRITICAL
-        elif left_ms := self._time_left_ms(usage):
-            summary += f" and will run out in about {duration(left_ms)}"
+        elif ahead:
+            summary += f" and will run out {ahead.when}"
+            severity = ahead.severity
         elif self._high_since_ms is None or not (
             once or now_ms - self._high_since_ms >= HIGH_FOR_MS
         ):
             return []
-        return [_finding(store, severity, summary, usage, sessions, self.holder, right)]
+        found = _finding(store, severity, summary, usage, sessions, self.holder, right)
+        is_leak = ahead and ahead.is_critical and not self._was_full and right is None
+        is_idle = 2 * sum(it.is_active for it in self.holder) < len(self.holder)
+        if is_leak and is_idle and (client := self.holder[0].service):
+            return [replace(found, check=CONNECTION_LEAK.id, affected=(client,))]
+        return [found]
 
-    def _is_urgent(self, usage: ConnectionUsage, now_ms: int) -> bool:
-        """Check whether one client's mostly idle connections will soon reach the limit."""
-        idle = len(closable_sessions(self.holder))
-        if 2 * usage.used < usage.limit or 2 * idle <= len(self.holder):
-            self._urgent_until_ms = 0
-            return False
-        fast = list(self._fast_samples)
-        fast_ms = _projected_ms(fast, usage) if len(fast) == FAST_SAMPLES else 0
-        if any(0 < it <= URGENT_MS for it in (fast_ms, self._time_left_ms(usage))):
-            self._urgent_until_ms = now_ms + URGENT_HOLD_MS
-        return now_ms < self._urgent_until_ms
-
-    def _time_left_ms(self, usage: ConnectionUsage) -> int:
-        """Return the time until steady growth reaches the limit, or 0 if that is not soon."""
-        if not usage.limit / 2 <= usage.used < usage.limit:
-            return 0
-        for count in (MIN_SAMPLES, 4 * MIN_SAMPLES, MAX_SAMPLES):
-            if len(self._samples) < count:
-                break
-            if 0 < (left_ms := _projected_ms(list(self._samples)[-count:], usage)) <= FORECAST_MS:
-                return left_ms
-        return 0
-
-
-def _projected_ms(samples: Sequence[tuple[int, int]], usage: ConnectionUsage) -> int:
-    """Return the time until the growth in ``samples`` reaches the limit, or 0 if it is not steady."""
-    step = len(samples) // 4
-    # A leak raises the minimum in every quarter of the window. A burst or a new pool does not.
-    floors = [min(it for _, it in samples[at : at + step]) for at in range(0, len(samples), step)]
-    if not all(before < after for before, after in pairwise(floors)) or usage.used < floors[-1]:
-        return 0
-    # Noise can raise the minimum a little before and after a single step.
-    if max(b - a for a, b in pairwise(floors)) > MAX_JUMP_SHARE * (floors[-1] - floors[0]):
-        return 0
-    per_ms = (floors[-1] - floors[0]) / (samples[-step][0] - samples[0][0])
-    return int((usage.limit - usage.used) / per_ms)
+    def _forecast(self, usage: ConnectionUsage, now_ms: int, *, can_close: bool) -> Forecast | None:
+        ahead = self._forecaster.step(now_ms, usage.used, usage.limit)
+        fast = self._fast_forecaster.step(now_ms, usage.used, usage.limit)
+        is_idle = can_close and 2 * len(closable_sessions(self.holder)) > len(self.holder)
+        return fast if fast and fast.is_critical and is_idle else ahead
 
 
 def refusal_finding(store: Store) -> CheckFinding:

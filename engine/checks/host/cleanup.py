@@ -79,6 +79,8 @@ class Listing(msgspec.Struct, frozen=True, kw_only=True):
     """The deletion stops when the filesystem has this much free space."""
     caches: tuple[str, ...] = ()
     """The directories that are expendable as a whole, with their subdirectories."""
+    goal_inodes: int = 0
+    """The deletion also continues until this many inodes are free."""
 
     @property
     def size_bytes(self) -> int:
@@ -172,7 +174,9 @@ def choose_listings(
     """Select the oldest files that bring a filesystem to its goal, or none if they would not help."""
     total, full_bytes = disk.total_bytes, min(FULL_SHARE * disk.total_bytes, FULL_BYTES)
     roomy = min(GOAL_SHARE * total, 1.5 * PLENTY_BYTES)
-    goal = int(min(total, max(roomy, growth_bytes_per_s * GOAL_S)))
+    # A slow trend is urgent hours ahead, and a cleanup must take the filesystem out of that range.
+    ahead = min(3 * disk.free_bytes, GOAL_SHARE * total) if growth_bytes_per_s else 0
+    goal = int(min(total, max(roomy, ahead, growth_bytes_per_s * GOAL_S)))
     listings: list[Listing] = []
     free = disk.free_bytes
     for category in Category:
@@ -194,6 +198,26 @@ def choose_listings(
             free += listing.size_bytes
     useful = max(2 * full_bytes, min(roomy, growth_bytes_per_s * USEFUL_S))
     return tuple(listings) if free >= useful else ()
+
+
+def choose_inode_listings(
+    disk: Filesystem,
+    inodes_per_s: float,
+    found: Mapping[Category, Iterable[ListedFile]],
+    caches: tuple[str, ...] = (),
+) -> tuple[Listing, ...]:
+    """Select the oldest files of the named directories, or none if they would not double the free inodes."""
+    goal = int(min(disk.total_inodes, max(GOAL_SHARE * disk.total_inodes, inodes_per_s * GOAL_S)))
+    count = min(MAX_FILES, max(0, goal - disk.free_inodes))
+    listing = Listing(
+        mount=disk.mount.path,
+        category=Category.DIRECTORIES,
+        files=tuple(sorted(found.get(Category.DIRECTORIES, ()))[:count]),
+        goal_bytes=0,
+        goal_inodes=goal,
+        caches=caches,
+    )
+    return (listing,) if listing.size_bytes and len(listing.files) >= disk.free_inodes else ()
 
 
 def _in_largest_directories(files: Sequence[ListedFile]) -> list[ListedFile]:

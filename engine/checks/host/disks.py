@@ -2,15 +2,15 @@
 
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
 
 from engine.checks.container_commands import exec_prefix
-from engine.checks.host.trend import Trend
+from engine.checks.forecast import CONDITION, Forecaster
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.wording import duration, size
+from engine.checks.wording import counted, size
 from engine.core.types import FaultKind
 
 FULL_BYTES = 100 << 20
@@ -21,6 +21,7 @@ PLENTY_BYTES = 20 << 30
 """With this much free space, a high percentage alone is no risk."""
 MINUTE_MS = 60_000
 MAX_FILES = 5
+DELETED_LOG_SHARE = 0.25
 _PERMISSION = "root access, to see containers' mounts and other users' files"
 
 FULL = Check(
@@ -30,7 +31,7 @@ FULL = Check(
     condition="A filesystem counts as full if its free space is below both 5 % and 100 MiB. A "
     "filesystem also counts as full if its free inodes are below both 5 % and 100. The "
     "finding ends when the free space or inodes rise to 1.5 times the threshold. The "
-    "finding is critical if the full filesystem is the root filesystem or a service "
+    "finding is critical if it was forecast, or the filesystem is the root filesystem or a service "
     "writes to it. Any other full filesystem causes a warning, except that the finding is "
     "only informational under `/boot`, `/efi`, `/media` and `/run/user`.",
     unit="bytes or inodes in use",
@@ -43,13 +44,9 @@ FILLING = Check(
     title="A filesystem is running out of space or inodes",
     why="Writes will fail when the filesystem is full.",
     condition="The finding is a warning if 90 % of a filesystem's inodes are used, or if 90 % of "
-    "its space is used and less than 20 GiB is free. A filesystem that is 70 % full "
-    "causes a warning if steady growth will fill it within a day. A filesystem that is 50 "
-    "% full causes a warning if it will fill up within 5 minutes. If usage has grown "
-    "steadily for 5 minutes, a half-full filesystem causes a warning 30 minutes before it "
-    "will fill up. The finding is critical if the filesystem is 80 % full and will fill "
-    "up within 5 minutes. Only the root filesystem and filesystems that a service writes "
-    "to can cause a critical finding.",
+    "its space is used and less than 20 GiB is free. "
+    f"{CONDITION} Under `/boot`, `/efi`, `/media` and `/run/user`, the finding is only "
+    "informational unless a service writes there.",
     unit="bytes or inodes in use",
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -68,7 +65,20 @@ READ_ONLY = Check(
     fault=FaultKind.ERRORS,
     cause="read-only",
 )
+DELETED_LOG = Check(
+    id="disk.deleted_log",
+    title="A service fills a filesystem with a log that was deleted",
+    why="The space is freed only when the service closes the file.",
+    condition="This finding replaces a critical `disk.filling` if one service's deleted logs take a "
+    "quarter of the filesystem.",
+    unit="bytes in use",
+    permission=_PERMISSION,
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.LEAK,
+    restart_helps=True,
+)
 CHECKS = (FULL, FILLING, READ_ONLY)
+"""The checks that need only a filesystem's totals."""
 
 _IGNORED_TYPES = frozenset(
     {
@@ -110,6 +120,14 @@ class FileUsage(msgspec.Struct, frozen=True):
     growth_bytes_per_s: int = 0
     held_by: str = ""
     """The process that keeps the file open although it was deleted."""
+
+
+class NewFiles(msgspec.Struct, frozen=True):
+    """The files of one directory that were written within the last hour."""
+
+    directory: str
+    count: int
+    size_bytes: int
 
 
 class Filesystem(msgspec.Struct, frozen=True, kw_only=True):
@@ -158,7 +176,8 @@ class DiskEvaluator:
     """Turns successive readings of filesystems into findings."""
 
     def __init__(self) -> None:
-        self._trends: dict[tuple[str, str], tuple[Trend, ...]] = {}
+        self._trends: dict[tuple[str, str], Forecaster] = {}
+        self._forecast_full: set[tuple[str, str]] = set()
         self._was_writable: set[str] = set()
         self._filling: set[tuple[str, str]] = set()
         self._full: set[tuple[str, str]] = set()
@@ -170,14 +189,19 @@ class DiskEvaluator:
         devices = {it.mount.device for it in filesystems}
         self._trends = {key: it for key, it in self._trends.items() if key[0] in devices}
         self._filling &= self._trends.keys()
+        self._forecast_full &= self._trends.keys()
         self._full &= self._trends.keys()
         self._was_writable &= devices
         return [(it, found) for it in filesystems for found in self._findings(it, now_ms)]
 
     def growth_bytes_per_s(self, disk: Filesystem) -> float:
         """Return how fast the used space of ``disk`` grows steadily, or 0."""
-        trends = self._trends.get((disk.mount.device, "space"), ())
-        return 1_000 * max((it.loss_per_ms() for it in trends), default=0.0)
+        return self.growth_per_s(disk, "space")
+
+    def growth_per_s(self, disk: Filesystem, resource: str) -> float:
+        """Return how fast the used ``space`` or ``inodes`` of ``disk`` grow steadily, or 0."""
+        trend = self._trends.get((disk.mount.device, resource))
+        return trend.growth_per_s if trend else 0.0
 
     def _findings(self, disk: Filesystem, now_ms: int) -> Iterator[CheckFinding]:
         mount = disk.mount
@@ -205,9 +229,15 @@ class DiskEvaluator:
         if total <= 0:
             return None
         key, is_space, used = (disk.mount.device, resource), resource == "space", 1 - free / total
-        trends = self._trends.setdefault(key, tuple(Trend(it * MINUTE_MS) for it in (2, 10, 60)))
-        for trend in trends:
-            trend.add(now_ms, free)
+        trend = self._trends[key] = self._trends.get(key) or Forecaster()
+        ahead, at_most = trend.step(now_ms, total - free, total), _failure_severity(disk)
+        if ahead and ahead.is_critical:
+            self._forecast_full.add(key)
+        elif key not in self._full:
+            self._forecast_full.discard(key)
+        if at_most and key in self._forecast_full:
+            # Steady growth proves that there is a writer, even if none of its files is seen open.
+            at_most = FindingSeverity.CRITICAL
         left = f"{size(free)} of {size(total)}" if is_space else f"{free:,} of {total:,} inodes"
         options = ("-xh",) if is_space else ("-x", "--inodes")
         command = disk.command("du", *options, "-d", "2", disk.mount.path) + " | sort -rh | head"
@@ -218,25 +248,25 @@ class DiskEvaluator:
             self._full.add(key)
             state = "is full" if is_space else "has no inodes left"
             summary = f"The filesystem {_name(disk)} {state} ({left} free)."
-            found = _finding(FULL, _failure_severity(disk), disk, summary, command)
+            found = _finding(FULL, at_most, disk, summary, command)
             return replace(found, value=total - free, limit=total)
-        at_once_ms, soon_ms, later_ms = (it.ms_until_empty(free) for it in trends)
         # A warning ends only a little below its threshold, so that it does not flap.
         is_high = used >= (0.88 if key in self._filling else 0.9)
-        severity, full_in_ms = _forecast(used, at_once_ms, soon_ms, later_ms)
-        if severity is None and not (is_high and (free < PLENTY_BYTES or not is_space)):
+        if ahead is None and not (is_high and (free < PLENTY_BYTES or not is_space)):
             self._filling.discard(key)
             return None
         self._filling.add(key)
-        forecast = f" and will be full in about {duration(full_in_ms)}" if full_in_ms else ""
+        forecast = f" and will be full {ahead.when}" if ahead else ""
         summary = f"The filesystem {_name(disk)} is {used:.0%} used ({left} free){forecast}."
-        worst = min(severity or FindingSeverity.WARNING, _failure_severity(disk))
+        worst = min(ahead.severity if ahead else FindingSeverity.WARNING, at_most)
         found = _finding(FILLING, worst, disk, summary, command)
         return replace(found, value=total - free, limit=total)
 
 
-def with_files(finding: CheckFinding, files: Sequence[FileUsage]) -> CheckFinding:
-    """Add the fastest-growing and the largest of ``files`` to a finding about disk space."""
+def with_files(
+    finding: CheckFinding, files: Sequence[FileUsage], new: Sequence[NewFiles] = ()
+) -> CheckFinding:
+    """Add the fastest-growing file or directory, and the largest files, to a finding about disk space."""
     by_size = sorted(files, key=lambda it: -it.size_bytes)
     growing = sorted(files, key=lambda it: -it.growth_bytes_per_s)[:2]
     shown = list(dict.fromkeys((*(it for it in growing if it.growth_bytes_per_s > 0), *by_size)))
@@ -247,24 +277,38 @@ def with_files(finding: CheckFinding, files: Sequence[FileUsage]) -> CheckFindin
     lead = (
         f"Growing fastest: {_file(shown[0])}" if is_fast else f"Largest file: {_file(by_size[0])}"
     )
+    spool = max(
+        (it for it in new if it.count > MAX_FILES), key=lambda it: it.size_bytes, default=None
+    )
+    grown = min(shown[0].size_bytes, 3_600 * shown[0].growth_bytes_per_s)
+    if spool and spool.size_bytes > max(2 * grown, finding.limit // 240):
+        lead = _growing(spool)
     details = tuple(map(_file, shown[:MAX_FILES]))
     return replace(finding, summary=f"{finding.summary} {lead}.", details=details)
 
 
-def _forecast(
-    used: float, at_once_ms: int | None, soon_ms: int | None, later_ms: int | None
-) -> tuple[FindingSeverity | None, int]:
-    """Return the severity and the time until full, from the forecasts over 2, 10 and 60 minutes.
+def with_new_files(finding: CheckFinding, new: Sequence[NewFiles]) -> CheckFinding:
+    """Add the directory with the most new files to a finding about inodes."""
+    most = max(new, key=lambda it: it.count, default=None)
+    if most is None or most.count <= MAX_FILES:
+        return finding
+    return replace(finding, summary=f"{finding.summary} {_growing(most)}.")
 
-    A backup writes fast for a minute or two, so the shortest trend predicts only 5 minutes ahead.
-    """
-    if at_once_ms is not None and used >= 0.5 and at_once_ms <= 5 * MINUTE_MS:
-        return FindingSeverity.CRITICAL if used >= 0.8 else FindingSeverity.WARNING, at_once_ms
-    if soon_ms is not None and used >= 0.5 and soon_ms <= 30 * MINUTE_MS:
-        return FindingSeverity.WARNING, soon_ms
-    if later_ms is not None and used >= 0.7 and later_ms <= 24 * 60 * MINUTE_MS:
-        return FindingSeverity.WARNING, later_ms
-    return None, 0
+
+def with_deleted_log(finding: CheckFinding, held_bytes: Mapping[str, int]) -> CheckFinding:
+    """Blame an urgent lack of space on the service whose deleted logs take it, if there is one."""
+    service, held = max(held_bytes.items(), key=lambda it: it[1], default=("", 0))
+    is_urgent = finding.check == FILLING.id and finding.severity is FindingSeverity.CRITICAL
+    if not is_urgent or finding.cleanups or held < DELETED_LOG_SHARE * finding.limit:
+        return finding
+    return replace(
+        finding, check=DELETED_LOG.id, service=service, affected=(), next_command="lsof -nP +L1"
+    )
+
+
+def _growing(new: NewFiles) -> str:
+    written = f"{counted(new.count, 'file')} with {size(new.size_bytes)}"
+    return f"Growing fastest: {new.directory} ({written} written within an hour)"
 
 
 def _urgency(finding: CheckFinding) -> tuple[bool, FindingSeverity]:

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
+from engine.agents.past_attempts import is_forecast_leak
 from engine.checks.traffic.saturation import SATURATION, rules_in
 from engine.consensus.cluster.approval_reasons import FAULT_RETURNED, describe_approval_reason
 from engine.consensus.cluster.certificate import plan_digest
@@ -262,7 +263,7 @@ def _build_failure(
     if (advice := manual_advice(incident, council)) is not None:
         activity = f"is waiting for an operator: {advice[0]}"
         step = NextStep(capitalize_first(advice[1]), ends_with_command=True)
-    has_returned = bool(relapsed_incidents(council, incident))
+    has_returned = bool(relapsed_incidents(council, incident)) and not is_forecast_leak(incident)
     # Drills inject the same fault into the demo shop again and again.
     if has_returned and not (window is not None and window.is_rehearsal):
         if (returned := describe_approval_reason(FAULT_RETURNED)) not in activity:

@@ -12,6 +12,7 @@ from engine.checks.datastores.replication import ReplicationLink, ReplicationSta
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.store import UNSAVED, Store
 from engine.checks.debounce import Debouncer
+from engine.checks.forecast import Forecast, Forecaster
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import counted, duration, size
 from engine.integrations.redis.checks import EVICTIONS, MEMORY, SAVES, SLOW_COMMANDS
@@ -33,6 +34,7 @@ REDIS_CHECKS = (
     UNSAVED,
     SLOW_COMMANDS,
     connections.CONNECTIONS,
+    connections.CONNECTION_LEAK,
     READ_ONLY,
     replication.REPLICATION,
     latency.RESPONSE_TIME,
@@ -98,6 +100,7 @@ class RedisHistory:
     def __init__(self) -> None:
         self._readings: deque[tuple[int, RedisInfo]] = deque(maxlen=MAX_READINGS)
         self._connections = ConnectionHistory()
+        self._memory = Forecaster(warms_up=True)
         self._writes = WriteHistory()
         self._replication = Debouncer(replication.SETTLE_MS)
         self._busy = Debouncer(BUSY_SETTLE_MS)
@@ -125,8 +128,9 @@ class RedisHistory:
             is_replica=info.is_replica,
             has_rejected_writes=self._rise("errorstat_READONLY", "count") > 0,
         )
+        ahead = self._memory.step(now_ms, _used_bytes(info), info.number("maxmemory"))
         findings = [
-            *_memory_findings(store, info, self._rise("errorstat_OOM", "count")),
+            *_memory_findings(store, info, self._rise("errorstat_OOM", "count"), ahead),
             *_eviction_findings(store, info, self._rise("evicted_keys")),
             *_save_findings(store, reading),
             *_unsaved_findings(store, info),
@@ -146,22 +150,35 @@ class RedisHistory:
         return max(0, last - first)
 
 
-def _memory_findings(store: Store, info: RedisInfo, rejected: int) -> list[CheckFinding]:
+def _used_bytes(info: RedisInfo) -> int:
+    return info.number("used_memory") - info.number("mem_not_counted_for_evict")
+
+
+def _memory_findings(
+    store: Store, info: RedisInfo, rejected: int, ahead: Forecast | None
+) -> list[CheckFinding]:
     limit, policy = info.number("maxmemory"), info.text("maxmemory_policy")
-    used = info.number("used_memory") - info.number("mem_not_counted_for_evict")
-    if not limit or used < HIGH_SHARE * limit or info.is_replica:
+    used = _used_bytes(info)
+    if not limit or (used < HIGH_SHARE * limit and not ahead) or info.is_replica:
         return []
     evictable = info.key_count("expires" if policy.startswith("volatile") else "keys")
     can_evict = policy != "noeviction" and evictable > 0
     if can_evict and not rejected:
         return []
     is_full = used >= limit or rejected > 0
+    severity, effect = FindingSeverity.WARNING, "will soon reject writes"
+    if is_full:
+        severity, effect = FindingSeverity.CRITICAL, "rejects writes"
+    elif ahead:
+        severity, effect = ahead.severity, f"will reject writes {ahead.when}"
+        if lasting := info.key_count() - info.key_count("expires"):
+            effect += f". It holds {counted(lasting, 'key')} without an expiry"
     return [
         store.finding(
             MEMORY,
-            FindingSeverity.CRITICAL if is_full else FindingSeverity.WARNING,
+            severity,
             f"{store.service} uses {size(used)} with a maxmemory of {size(limit)} and the policy "
-            f"{policy}, so it {'rejects' if is_full else 'will soon reject'} writes.",
+            f"{policy}, so it {effect}.",
             command=store.command("info", "memory"),
             value=used,
             limit=limit,

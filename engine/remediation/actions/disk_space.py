@@ -54,7 +54,7 @@ class FreeDiskSpaceHandler(ActionHandler[FreeDiskSpace]):
     async def dry_run(self, action: FreeDiskSpace) -> tuple[str, ...]:
         """Check that the filesystem is still short of space, and list the files."""
         listing = self._listing(action)
-        if _free_bytes(listing.mount) >= listing.goal_bytes:
+        if _free_bytes(listing.mount) >= listing.goal_bytes and _missing_inodes(listing) <= 0:
             raise ActionRefusedError("the filesystem has enough free space again")
         limit = (_target(listing), MAX_CLEANUPS, CLEANUP_PERIOD_MS)
         if await asyncio.to_thread(self._log.is_reached, *limit):
@@ -122,8 +122,9 @@ def _delete(listing: Listing) -> list[ListedFile]:
     disk = FilesystemIdentity(listing.mount)
     # Some filesystems report freed space only later.
     missing_bytes = listing.goal_bytes - _free_bytes(listing.mount)
+    missing_inodes = _missing_inodes(listing)
     for file in listing.files:
-        if missing_bytes <= 0:
+        if missing_bytes <= 0 and len(deleted) >= missing_inodes:
             break
         with suppress(OSError), open_unused(file) as (directory, descriptor):
             if disk.holds(descriptor):
@@ -168,6 +169,10 @@ def _free_bytes(mount: str) -> int:
     """Return the space that users other than root can write."""
     stats = os.statvfs(mount)
     return stats.f_bavail * stats.f_frsize
+
+
+def _missing_inodes(listing: Listing) -> int:
+    return listing.goal_inodes and listing.goal_inodes - os.statvfs(listing.mount).f_favail
 
 
 def _target(listing: Listing) -> str:

@@ -218,7 +218,7 @@ def test_growing_idle_connections_are_closed_before_the_limit_and_a_steady_pool_
     site.show(connections("app", 30), 60)
     assert site.incidents == []
     site = DatabaseSite()
-    for count in range(5, 26):
+    for count in range(5, 35):
         site.show(connections("report", count), 3)
     assert [type(it) for it in site.awaited.actions] == [CloseIdleConnections]
 

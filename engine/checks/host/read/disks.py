@@ -2,6 +2,8 @@
 
 import errno
 import os
+import re
+from collections import Counter
 from collections.abc import Iterator
 
 from msgspec.structs import replace
@@ -26,6 +28,8 @@ MAX_MOUNTS = 256
 """Maximum number of filesystems that are read in one mount namespace."""
 WRITER_SCAN_MS = 60_000
 """How often the services' open files are listed to find the filesystems that they write to."""
+_DELETED_LOG = re.compile(r"[._]log(?:[-.]\d+)* \(deleted\)$")
+"""Any other deleted file may be a temporary file that its service still needs."""
 _BROKEN = frozenset({errno.EIO, errno.ESTALE, errno.EHOSTDOWN, errno.ETIMEDOUT})
 """The errors of a filesystem that is still mounted but does not work."""
 
@@ -33,7 +37,7 @@ _BROKEN = frozenset({errno.EIO, errno.ESTALE, errno.EHOSTDOWN, errno.ETIMEDOUT})
 class DiskCollector(Collector):
     """Reads the space, the inodes and the state of either the local or the network filesystems."""
 
-    checks = tuple(it.id for it in disks.CHECKS)
+    checks = tuple(it.id for it in (*disks.CHECKS, disks.DELETED_LOG))
 
     def __init__(self, *, network: bool, allowed: AllowList | None = None) -> None:
         """Create the collector. With ``allowed``, its findings list the files that may be deleted."""
@@ -48,6 +52,8 @@ class DiskCollector(Collector):
         self._writers: dict[str, set[str]] = {}
         """For each device, the services that were seen writing to it. A crashed service stays."""
         self._scanned: dict[str, tuple[tuple[int, ...], int]] = {}
+        self._deleted_logs: dict[str, Counter[str]] = {}
+        """For each service, the bytes of its deleted logs by device."""
         self._broken: dict[str, str] = {}
         """The error of each mount point that the last run could not read."""
 
@@ -61,6 +67,7 @@ class DiskCollector(Collector):
         denied: list[str] = []
         names = {it.name for it in context.services}
         self._scanned = {name: it for name, it in self._scanned.items() if name in names}
+        self._deleted_logs = {name: it for name, it in self._deleted_logs.items() if name in names}
         for service in context.services:
             if service.pids and not proc_link(service.pids[0], "root"):
                 denied += [service.name] * files.exists(proc_path(service.pids[0]))
@@ -141,34 +148,47 @@ class DiskCollector(Collector):
         if self._network or (pids == service.pids and 0 <= now_ms - scanned_ms < WRITER_SCAN_MS):
             return
         self._scanned[service.name] = (service.pids, now_ms)
+        deleted = self._deleted_logs[service.name] = Counter[str]()
+        counted: set[tuple[str, int]] = set()
         for pid in proc.processes_of(service):
             written = list(proc.written_files(pid))
             if (directory := proc_link(pid, "cwd")) not in ("", "/"):
                 written.append((directory, proc_path(pid, "cwd")))
-            for _, mount, status in proc.local_files(pid, written):
+            for path, mount, status in proc.local_files(pid, written):
                 device = f"{os.major(status.st_dev)}:{os.minor(status.st_dev)}"
                 if mount is not None and mount.type == "btrfs":
                     device = mount.device  # A file reports the number of its subvolume instead.
                 self._writers.setdefault(device, set()).add(service.name)
+                if _DELETED_LOG.search(path) and (device, status.st_ino) not in counted:
+                    counted.add((device, status.st_ino))
+                    deleted[device] += status.st_blocks * 512
 
     def _with_files(
         self, root: str, disk: Filesystem, finding: CheckFinding, context: CheckContext
     ) -> CheckFinding:
-        is_space = finding.limit == disk.total_bytes  # Not inodes or a read-only mount.
-        if not is_space or self._network:
+        if finding.check == disks.READ_ONLY.id or self._network:
             return finding
-        finder = self._finders.setdefault((disk.mount.device, finding.check), LargeFileFinder())
+        device, is_space = disk.mount.device, finding.limit == disk.total_bytes
+        finder = self._finders.setdefault((device, finding.check), LargeFileFinder())
         remote = {it.path for mounts in self._mounts.values() for it in mounts if it.is_network}
-        finding = with_files(finding, finder.files(root, disk.mount.path, context.now_ms, remote))
-        if root or self.cleanups is None or not finding.severity:
-            return finding
-        cleanups = self.cleanups.cleanups(
-            disk,
-            self._evaluator.growth_bytes_per_s(disk),
-            context,
-            is_critical=finding.severity is FindingSeverity.CRITICAL,
-        )
-        return replace(finding, cleanups=cleanups)
+        search = (root, disk.mount.path, context.now_ms, remote)
+        growth = self._evaluator.growth_per_s(disk, "space" if is_space else "inodes")
+        new = finder.new_files(*search) if growth else []
+        if is_space:
+            finding = with_files(finding, finder.files(*search), new)
+        else:
+            finding = disks.with_new_files(finding, new)
+        if not root and self.cleanups is not None and finding.severity and (is_space or new):
+            cleanups = self.cleanups.cleanups(
+                disk,
+                growth * is_space,
+                context,
+                is_critical=finding.severity is FindingSeverity.CRITICAL,
+                inodes_per_s=0 if is_space else growth,
+            )
+            finding = replace(finding, cleanups=cleanups)
+        held = {name: it[device] for name, it in self._deleted_logs.items() if is_space}
+        return disks.with_deleted_log(finding, held)
 
 
 def _fullest(filesystems: list[Filesystem]) -> HostUsage | None:

@@ -100,8 +100,12 @@ class CleanupFinder:
         context: CheckContext,
         *,
         is_critical: bool,
+        inodes_per_s: float = 0,
     ) -> tuple[Cleanup, ...]:
-        """Return what to delete from ``disk``, or nothing if the allow-list cannot free a useful amount."""
+        """Return what to delete from ``disk``, or nothing if the allow-list cannot free a useful amount.
+
+        With ``inodes_per_s``, the filesystem is short of inodes instead of space.
+        """
         mount, now_ms = disk.mount.path, context.now_ms
         known = self._searches.get(mount)
         if known is not None and known.is_critical >= is_critical:
@@ -115,7 +119,10 @@ class CleanupFinder:
         except OSError:
             return ()
         caches = (*self._allowed.named, *self._allowed.packages)
-        listings = cleanup.choose_listings(disk, growth_bytes_per_s, found, caches)
+        if inodes_per_s:
+            listings = cleanup.choose_inode_listings(disk, inodes_per_s, found, caches)
+        else:
+            listings = cleanup.choose_listings(disk, growth_bytes_per_s, found, caches)
         readings = tuple(it.reading() for it in listings)
         self._searches[mount] = _Search(is_critical, now_ms, listings, readings)
         current = {it.listing for search in self._searches.values() for it in search.readings}

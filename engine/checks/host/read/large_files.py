@@ -1,19 +1,20 @@
 """A bounded search for the files that fill a filesystem."""
 
 import heapq
+import os
 import posixpath
 import stat
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 
-from engine.checks.host.disks import FileUsage
+from engine.checks.host.disks import FileUsage, NewFiles
 from engine.checks.host.read import proc
 from engine.checks.host.read.filesystem_identity import FilesystemIdentity
 from engine.host import files as host_files
 from engine.host.processes import all_pids, name_of
-from engine.host.readings import reading
+from engine.host.readings import NotRecordedError, reading
 
 MAX_ENTRIES = 30_000
 MAX_SEARCH_S = 1.0
@@ -21,6 +22,9 @@ MAX_SEARCH_S = 1.0
 MAX_KEPT = 64
 MIN_INTERVAL_MS = 5_000
 MAX_INTERVAL_MS = 600_000
+NEW_S = 3_600
+_PACKAGED = ("/usr", "/etc")
+"""These directories would use up the search for new files."""
 _BLOCK_BYTES = 512
 
 
@@ -34,6 +38,18 @@ class LargeFileFinder:
         self._files: dict[str, FileUsage] = {}
         self._searched_ms = 0
         self._pause_ms = 0
+        self._new: list[NewFiles] = []
+        self._new_due_ms = 0
+
+    def new_files(
+        self, root: str, mount_path: str, now_ms: int, skipped: Collection[str] = ()
+    ) -> list[NewFiles]:
+        """Return the directories with the most and with the largest new files."""
+        if not 0 < self._new_due_ms - now_ms <= MAX_INTERVAL_MS:
+            self._new_due_ms = now_ms + MAX_INTERVAL_MS
+            with suppress(OSError, NotRecordedError):
+                self._new = _new_files(root, mount_path, skipped, now_ms / 1_000 - NEW_S)
+        return self._new
 
     def files(
         self, root: str, mount_path: str, now_ms: int, skipped: Collection[str] = ()
@@ -61,13 +77,29 @@ class LargeFileFinder:
 def _largest_files(root: str, mount_path: str, skipped: Collection[str], /) -> list[FileUsage]:
     """Search the filesystem. This is one reading, because the searches stop at a time limit."""
     disk = FilesystemIdentity(root + mount_path)
-    found = {it.path: it for it in (*_walk(root, mount_path, disk, skipped), *_open(disk))}
+    walked = _walk(root, mount_path, disk, skipped)
+    stored = (FileUsage(path, it.st_blocks * _BLOCK_BYTES) for path, it in walked)
+    found = {it.path: it for it in (*stored, *_open(disk))}
     return heapq.nlargest(MAX_KEPT, found.values(), lambda it: it.size_bytes)
+
+
+@reading("disk.new_files", key=lambda root, mount_path, *_: (root, mount_path), is_optional=True)
+def _new_files(
+    root: str, mount_path: str, skipped: Collection[str], since_s: float, /
+) -> list[NewFiles]:
+    """Sum the recently written files of each directory. A spool's files are too small to stand out."""
+    disk, counts, sizes = FilesystemIdentity(root + mount_path), Counter[str](), Counter[str]()
+    for path, status in _walk(root, mount_path, disk, {*skipped, *_PACKAGED}):
+        if status.st_mtime >= since_s:
+            counts[directory := posixpath.dirname(path)] += 1
+            sizes[directory] += status.st_blocks * _BLOCK_BYTES
+    top = dict((*counts.most_common(4), *sizes.most_common(4)))
+    return [NewFiles(it, counts[it], sizes[it]) for it in top]
 
 
 def _walk(
     root: str, mount_path: str, disk: FilesystemIdentity, skipped: Collection[str]
-) -> Iterator[FileUsage]:
+) -> Iterator[tuple[str, os.stat_result]]:
     """Yield files breadth first, without following links or leaving the filesystem."""
     end_s, seen = time.monotonic() + MAX_SEARCH_S, 0
     directories = deque([root + mount_path])
@@ -82,7 +114,7 @@ def _walk(
             with suppress(OSError):
                 status = host_files.status(path, follow=False)
                 if stat.S_ISREG(status.st_mode):
-                    yield FileUsage(path[len(root) :], status.st_blocks * _BLOCK_BYTES)
+                    yield path[len(root) :], status
                 elif stat.S_ISDIR(status.st_mode) and disk.holds(path):
                     directories.append(path)
 

@@ -5,11 +5,12 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
-from engine.checks.host import load, memory, processes
+from engine.checks.host import leaks, load, memory, processes
 from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.load import LoadReading, load_findings, parse_pressure
 from engine.checks.host.memory import MemoryReading, OomKillTracker, memory_findings
 from engine.checks.host.read import cgroups, proc
+from engine.checks.host.read.limits import LimitReader
 from engine.checks.host.read.scheduling import Rates, read_programs, read_service_load
 from engine.checks.model import CollectorStatus, HostUsage
 from engine.core.limitation import Limitation
@@ -27,7 +28,7 @@ class ResourceCollector(Collector):
     """Reads the host's totals on every run, and all processes only when something is wrong."""
 
     name = "CPU and memory"
-    checks = tuple(it.id for it in (*load.CHECKS, *memory.CHECKS, *processes.CHECKS))
+    checks = tuple(it.id for it in (*load.CHECKS, *memory.CHECKS, *leaks.CHECKS, *processes.CHECKS))
     interval_s = 5.0
     idle_interval_s = 8.0
     deep_interval_s = 3.0
@@ -36,6 +37,7 @@ class ResourceCollector(Collector):
     def __init__(self) -> None:
         self._rates, self._program_rates = Rates(), Rates()
         self._lasting = LastingFindings(critical_ms=15_000, warning_ms=300_000)
+        self._limits, self._leaks = LimitReader(), leaks.LeakTracker()
         self._kills = OomKillTracker()
         self._programs: tuple[processes.ProgramUsage, ...] = ()
         self._programs_due_ms = 0
@@ -49,10 +51,12 @@ class ResourceCollector(Collector):
             clock.sleep(ONCE_SAMPLE_S)
         busy, used = self._read(context)
         found = (*load_findings(busy), *memory_findings(used))
+        limits = () if context.once else self._limits.read(context, used)
         return CollectorResult(
             (
                 *self._lasting.apply(found, context.now_ms, once=context.once),
                 *self._kills.evaluate(used, context.now_ms),
+                *self._leaks.evaluate(limits, context.now_ms),
                 *processes.top_findings(self._programs),
             ),
             unavailable=self._unsupported,

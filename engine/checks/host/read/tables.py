@@ -158,7 +158,7 @@ def _open_files(service: ServiceTarget) -> Iterator[TableUsage]:
     """
     for pid in proc.processes_of(service):
         with suppress(FileNotFoundError, ProcessLookupError):
-            used = _count_open_files(pid)
+            used = count_open_files(pid)
             if limit := _FILE_LIMIT.search(proc_text(pid, "limits")):
                 yield TableUsage(
                     check=tables.PROCESS_FILES.id,
@@ -172,7 +172,8 @@ def _open_files(service: ServiceTarget) -> Iterator[TableUsage]:
 
 
 @reading("process.descriptor_count")
-def _count_open_files(pid: int) -> int:
+def count_open_files(pid: int) -> int:
+    """Return the number of file descriptors of a process."""
     with os.scandir(directory := proc_path(pid, "fd")) as found:
         # Since Linux 6.2, the directory's size is the number of open files.
         return files.status(directory).st_size or sum(1 for _ in islice(found, MAX_COUNTED_FILES))
