@@ -6,7 +6,6 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import read_toml
-from lab.prevention.workload import Workload
 from lab.scorecard.fleets import FLEETS_DIR, Name
 
 FILE = "trends.toml"
@@ -23,7 +22,8 @@ class Scenario(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     is_harmless: bool = False
     also_named: str = ""
     """A regular expression for the scenario's other services in pages and actions."""
-    workload: Workload = Workload()
+    workload: dict[str, str | bool | int | float] = {}
+    """The fields of ``Workload`` in ``workload.py``."""
     script: str = ""
     """A Node.js command that replaces the workload."""
     ulimits: dict[Literal["data", "nofile"], int] = {}

@@ -344,3 +344,33 @@ def test_a_full_btrfs_is_relieved(tmp_path_factory):
     if (status := subprocess.run(argv, check=False).returncode) == 77:
         pytest.skip("the kernel cannot mount btrfs")
     assert status == 0
+
+
+def relieve_a_tmpfs_of_inodes(directory: str) -> None:
+    """Use up the inodes of a real filesystem slowly. This runs in a mount namespace of its own."""
+    (root := Path(directory, "disk")).mkdir()
+    subprocess.run(
+        ("mount", "-t", "tmpfs", "-o", "size=9m,nr_inodes=400", "tmpfs", root), check=True
+    )
+    old = [write(root / f"cache/old-{it}", 3, b"x") for it in range(200)]
+    kept, found = [write(root / "data", 9, b"x")], ()
+    collector, now_ms = (
+        DiskCollector(network=False, allowed=allow_list(root)),
+        time.time_ns() // 10**6,
+    )
+    for step in range(24):
+        kept += [write(root / f"cache/{step}-{it}", 0, b"x") for it in range(5)]
+        found = collector.collect(CheckContext(now_ms=now_ms + 5_000 * step)).findings
+    ((cleanup,),) = (it.cleanups for it in found if it.object.name == str(root))
+    handler = FreeDiskSpaceHandler(collector.cleanups.listing, root / "record", SystemClock())
+    assert perform(handler, action_for(root, cleanup)) == ""
+    assert [it for it in (*old, *kept) if it.exists()] == kept
+
+
+@pytest.mark.fleet
+def test_only_old_expendable_files_are_deleted_for_inodes(tmp_path_factory):
+    if subprocess.run(("unshare", "-rm", "true"), check=False).returncode:
+        pytest.skip("needs a mount namespace")
+    code = f"import sys, {__name__} as it; it.relieve_a_tmpfs_of_inodes(sys.argv[1])"
+    directory = tmp_path_factory.mktemp("d")
+    subprocess.run(("unshare", "-rm", sys.executable, "-c", code, directory), check=True)
