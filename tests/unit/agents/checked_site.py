@@ -130,7 +130,7 @@ class Site:
         self.failed = tuple[FailedRequests, ...]()
         """What has not recovered. It becomes idle while no request fails."""
         self.sockets = tuple[ServiceSockets, ...]()
-        self.work = tuple[WorkHealth, ...]
+        self.progress = tuple[WorkHealth, ...]
         """Returns the progress of workers and queues."""
         self.submitted: list[Operation] = []
         self._totals = RequestTotals(service=PROXY, upstream=WEB)
@@ -238,7 +238,7 @@ class Site:
                 collectors=(status,),
                 failed=self.failed,
                 sockets=self.sockets,
-                work=self.work(),
+                work=self.progress(),
                 traffic=(
                     self._totals,
                     replace(self._totals, service=WEB, upstream="", is_entry=False),

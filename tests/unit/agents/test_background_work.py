@@ -36,11 +36,11 @@ class Workers(DeployedSite):
         self.fixed = {it.service for it in self.reverted}
 
     def resume(self):
-        self.work = lambda: (replace(self.row, succeeded_ms=self.now_ms),)
+        self.progress = lambda: (replace(self.row, succeeded_ms=self.now_ms),)
 
     def hold(self, **changes):
-        rows = (replace(self.work()[0], **changes),)
-        self.work = lambda: rows
+        rows = (replace(self.progress()[0], **changes),)
+        self.progress = lambda: rows
 
     def stall(self, check=WORKER_STALLED):
         self.run(60, step_s=2)
