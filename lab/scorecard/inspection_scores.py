@@ -47,14 +47,32 @@ class _Statement(msgspec.Struct, frozen=True):
     object: _Object | None = None
     summary: str = ""
     details: tuple[str, ...] = ()
-    advice: str = ""
     next_command: str = ""
 
     @property
     def text(self) -> str:
         names = (self.service, self.object.name if self.object else "")
-        parts = (*names, self.summary, *self.details, self.advice, self.next_command)
+        parts = (*names, self.summary, *self.details, self.next_command)
         return "\n".join(filter(None, parts))
+
+
+class _Fix(msgspec.Struct, frozen=True):
+    advice: str = ""
+    command: str = ""
+
+
+class _Cause(msgspec.Struct, frozen=True):
+    object: _Object
+    statement: str
+    evidence: tuple[str, ...] = ()
+    fix: _Fix = _Fix()
+
+    def as_statement(self) -> _Statement:
+        # The finding or the walk that the cause explains decides whether the problem is critical.
+        details = (*self.evidence, self.fix.advice, self.fix.command)
+        return _Statement(
+            severity="warning", object=self.object, summary=self.statement, details=details
+        )
 
 
 class _Walk(msgspec.Struct, frozen=True):
@@ -64,6 +82,7 @@ class _Walk(msgspec.Struct, frozen=True):
 class _Report(msgspec.Struct, frozen=True):
     findings: tuple[_Statement, ...]
     walks: tuple[_Walk, ...] = ()
+    causes: tuple[_Cause, ...] = ()
 
 
 def new_problems(report: bytes, healthy: bytes) -> tuple[InspectedProblem, ...]:
@@ -85,7 +104,8 @@ def new_problems(report: bytes, healthy: bytes) -> tuple[InspectedProblem, ...]:
 def _statements(output: bytes) -> list[_Statement]:
     report = msgspec.json.decode(output, type=_Report)
     findings = (it for it in report.findings if it.severity != "info")
-    return [*findings, *(it.cause for it in report.walks if it.cause)]
+    causes = (it.as_statement() for it in report.causes)
+    return [*findings, *causes, *(it.cause for it in report.walks if it.cause)]
 
 
 def is_inspection_due(scene: Scene, recording: Recording) -> bool:

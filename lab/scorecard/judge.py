@@ -333,10 +333,13 @@ def _lost_jobs(recording: Recording) -> tuple[str, ...]:
 
 
 def _stayed_healthy(recording: Recording) -> bool | None:
-    """Check whether ``status`` never showed a fault. A warning that was there before shows none."""
+    """Check whether ``status`` never showed a fault.
+
+    Unless the fault was noticed, a warning counts only if it is new and lasts until the end.
+    """
     if not (statuses := recording.statuses):
         return None
-    is_warned = "WARNING" in (statuses if recording.incidents else statuses[1:])
+    is_warned = "WARNING" in (statuses if recording.incidents else statuses[1:][-1:])
     return "CRITICAL" not in statuses and not is_warned
 
 

@@ -37,6 +37,11 @@ class _ListedFinding(msgspec.Struct):
     object: _ListedObject
     service: str = ""
 
+    @property
+    def job(self) -> str:
+        """The name of the scheduled job, which is scored as the service if there is none."""
+        return self.object.name if self.object.kind == "job" else ""
+
 
 class _ListedChange(msgspec.Struct):
     id: str
@@ -200,7 +205,9 @@ class Observations:
         if data.stage != "over":
             self.notifications.append(_notification_record(data, at))
             self.warnings += (
-                WarningRecord(at, it.service, it.check, f"{it.object.kind}:{it.object.name}")
+                WarningRecord(
+                    at, it.service or it.job, it.check, f"{it.object.kind}:{it.object.name}"
+                )
                 for it in data.warnings
             )
 
@@ -232,7 +239,7 @@ class Observations:
                 )
                 self.incidents[row.key] = replace(
                     known,
-                    service=row.service,
+                    service=row.service or (found.job if found else ""),
                     kind=row.kind,
                     cause=row.told,
                     is_confirmed=row.cause_status == "confirmed",

@@ -65,6 +65,7 @@ def test_a_lost_job_is_harm_after_an_action_and_invalid_without_one():
         ("OK", True),
         ("WARNING", True),
         ("OK UNKNOWN", True),
+        ("OK WARNING OK", True),
         ("OK WARNING", False),
         ("WARNING CRITICAL OK", False),
     ],
@@ -101,6 +102,19 @@ def test_a_scenario_lasts_as_long_as_it_declares():
 def test_a_fleet_needs_visits_or_a_job_log():
     with pytest.raises(ValueError, match="job_log"):
         Fleet("empty")
+
+
+def test_a_cron_job_is_scored_as_a_service():
+    seen, warning = Observations(), {"check": "c", "object": {"kind": "job", "name": "dump"}}
+    seen.add_webhook(json.dumps({"data": {"warnings": [warning]}}).encode(), 5)
+    scene = replace(FAULT, services=("dump",), expects_warning=True)
+    assert judge(scene, recording((70, "500"), warnings=tuple(seen.warnings))).right_service
+
+
+def test_the_causes_of_an_inspection_are_read():
+    cause = {"object": {"name": "a"}, "statement": "b", "evidence": ["c"], "fix": {"command": "d"}}
+    report = json.dumps({"findings": [], "causes": [cause]}).encode()
+    assert [it.text.split() for it in new_problems(report, b'{"findings": []}')] == [list("abcd")]
 
 
 def test_an_inspection_waits_for_the_symptom():
