@@ -9,10 +9,16 @@ _RULES = tuple(
         ((") (",), r"(: \w{1,100}\.[\w.]{1,200}\().{1,2000}(\) \([\w-]{1,64}\))"),
         # Sidekiq's JSON, and the requests and messages of Celery
         (
-            ("jid", "kwargs", "argsrepr"),
+            ("args",),
             r"""(\b(?:kw)?args(?:repr)?\\?["']? ?(?::|=>?) ?)\\?["']?[\[({].*()""",
         ),
-        (("Job ID",), r"(\(Job ID: .{1,300} with arguments: ).+()"),
+        (("with arg",), r"(\bwith (?:arguments:|args\b:?) ).+()"),
+        # A call after a word such as "task"
+        (
+            ("ask", "ob ", "ob:", "essage ", "ctor "),
+            (r"(\b(?i:task:?|job:?|message|actor) (?![\w.]{0,200}(?:Error|Exception)\()[\w.:]{1,200}\()"
+            r"[^)].*?(\)(?= (?:failed|raised|with)\b)|$)"),
+        ),
         (
             ("message body",),
             r"(\bof the message body was: |decode message body: .{0,500}?body: ).+()",

@@ -5,6 +5,7 @@ text, so it needs stricter rules for secrets and personal data than ``engine.tel
 In doubt these rules remove too much. They cannot recognise a name or a short password in free prose.
 """
 
+from engine.core.job_arguments import mask_job_arguments
 import ipaddress
 import re
 import unicodedata
@@ -159,22 +160,7 @@ _RULES = tuple(
         (r"(#<[A-Z][\w:]{0,100}) [@\w{].*", rf"\1 {VALUE}>"),
     )
 )
-_TASK_ARGUMENTS = tuple(
-    map(
-        re.compile,
-        (
-            r"""(\b(?:kw)?args(?:repr)?\\?["']? ?(?:=>|[:=]) ?)["']?[(\[{].*""",
-            r"(\bwith (?:arguments:|args\b:?) ).+",
-            # A call after the word "task", or before the job's id.
-            (
-                r"(\b(?i:task:?|job:?|message|actor) (?![\w.]{0,200}(?:Error|Exception)\()[\w.:]{1,200})\([^)].*?"
-                r"(?:\)(?= (?:failed|raised|with)\b)|(?m:$))"
-            ),
-            r"(: [\w.]{1,200})\(.{1,1000}\)(?= \([\da-f-]{32,36}\))",
-        ),
-    )
-)
-"""The forms in which queue systems log the arguments of a task."""
+
 _IP = re.compile(
     r"(?<![\w.])(?P<ip>\d{1,3}(?:\.\d{1,3}){3})(?!\w|\.\d)(?::(?P<port>\d{1,5}))?"
     r"|(?<![\w.])(?<![\d:]:)(?P<ip6>(?:[0-9a-fA-F]{0,4}:){2,8}(?:\d{1,3}(?:\.\d{1,3}){3}|[0-9a-fA-F]{0,5}))(?!\w)"
@@ -204,8 +190,7 @@ def redact_example(text: str) -> str:
     # other NULs.
     text = _COLON_BEFORE_CAUSE.sub("\0", _PHP_CALL.sub(_without_arguments, text))
     text = mask_credentials(text)
-    for pattern in _TASK_ARGUMENTS:
-        text = pattern.sub(rf"\1({VALUE})", text)
+    text = mask_job_arguments(text)
     for pattern, replacement in _RULES:
         text = pattern.sub(replacement, text)
     text = _COLON_BEFORE_PORT.sub("\\1\0", text)
