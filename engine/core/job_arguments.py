@@ -16,8 +16,10 @@ _RULES = tuple(
         # A call after a word such as "task"
         (
             ("ask", "ob ", "ob:", "essage ", "ctor "),
-            (r"(\b(?i:task:?|job:?|message|actor) (?![\w.]{0,200}(?:Error|Exception)\()[\w.:]{1,200}\()"
-            r"[^)].*?(\)(?= (?:failed|raised|with)\b)|$)"),
+            (
+                r"(\b(?i:task:?|job:?|message|actor) (?![\w.]{0,200}(?:Error|Exception)\()[\w.:]{1,200}\()"
+                r"[^)].*?(\)(?= (?:failed|raised|with)\b)|$)"
+            ),
         ),
         (
             ("message body",),

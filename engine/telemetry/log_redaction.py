@@ -5,11 +5,11 @@ text, so it needs stricter rules for secrets and personal data than ``engine.tel
 In doubt these rules remove too much. They cannot recognise a name or a short password in free prose.
 """
 
-from engine.core.job_arguments import mask_job_arguments
 import ipaddress
 import re
 import unicodedata
 
+from engine.core.job_arguments import mask_job_arguments
 from engine.core.random_keys import mask_random
 from engine.core.secret_forms import mask_credentials
 from engine.telemetry.redaction import MAX_CHARACTERS, redact
