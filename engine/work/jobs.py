@@ -1,5 +1,6 @@
 """Judges a scheduled job by its starts, its results, its duration and its output. No I/O."""
 
+import math
 import shlex
 from itertools import takewhile
 from typing import NamedTuple
@@ -12,12 +13,13 @@ from engine.checks.wording import counted, duration, size
 from engine.checks.work import JOB_FAILED, JOB_MISSED, JOB_OUTPUT, JOB_UNFINISHED
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.walk.errors import LoggedError, quoted
-from engine.work.log_lines import ends_with_error, error_in
+from engine.work.log_lines import after_success, ends_with_error, error_in, is_success
 from engine.work.model import JobReading, JobRun
 from engine.work.outputs import MAX_RUN_MS, SLACK_MS, OutputSeries, with_files
 
 FREQUENT_MS = 600_000
 MIN_OVERRUN_MS, BLOCKED_MS, IDLE_MS = 90_000, 180_000, 1_800_000
+MAX_BACKUP_GAP_MS = 74 * 3_600_000
 HEARTBEAT_OFFER = "add a [[checks.heartbeat]]"
 
 
@@ -27,6 +29,7 @@ class JobMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     succeeded_ms: int = 0
     has_worked: bool = False
     """Whether a run has ended without a sign of failure. Only then does a problem page."""
+    version: int = 0
     longest_ms: int = 0
     outputs: dict[str, OutputSeries] = {}
     usual_skips: int = 0
@@ -59,6 +62,8 @@ class _Problem(NamedTuple):
 def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str = "") -> JobVerdict:
     """Return a job's state. ``service`` is its name in the fleet, if it is monitored as a service."""
     job = reading.job
+    if reading.version not in (0, memory.version):  # The name may have passed to another entry.
+        memory = JobMemory(version=reading.version, has_worked=memory.has_worked)
     outputs = (
         {} if reading.files is None else with_files(memory.outputs, job, reading.files, now_ms)
     )
@@ -71,6 +76,8 @@ def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str 
         or _failed(reading)
         or _small_output(reading, memory)
         or _skipped(reading, memory, now_ms)
+        or _lost_backup(reading, memory)
+        or _erring(reading)
     )
     memory = _learned(reading, memory, problem)
     state, detail = _state(reading, memory, problem, now_ms)
@@ -92,7 +99,14 @@ def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str 
 
 
 def _ended(reading: JobReading) -> list[JobRun]:
-    return [it for it in reading.job.runs if not it.pid]
+    """Return the ended runs, without those that have silently given way to an earlier one."""
+    found, busy_ms = list[JobRun](), 0.0
+    for it in reading.job.runs:
+        gives_way = (it.ended_ms or it.started_ms) <= busy_ms and it.started_ms + SLACK_MS < busy_ms
+        if not it.pid and not (gives_way and it.failure and not it.lines):
+            found.append(it)
+        busy_ms = max(busy_ms, math.inf if it.pid else it.ended_ms * (not it.failure))
+    return found
 
 
 def _has_failed(run: JobRun) -> bool:
@@ -128,7 +142,8 @@ def _unfinished(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem
     if not running or (age_ms := now_ms - running[0].started_ms) < limit_ms:
         return None
     # An entry may exist to keep a daemon running.
-    if not (memory.has_worked or running[1:] or job.runs[0] is not running[0]):
+    is_stuck = wait is not None and (bool(job.unit) or not wait.is_socket)
+    if not (is_stuck or memory.has_worked or running[1:] or job.runs[0] is not running[0]):
         return None
     idle_ms = now_ms - memory.activity[1]
     # A long query looks the same as a server that hangs.
@@ -158,6 +173,35 @@ def _failed(reading: JobReading) -> _Problem | None:
     if reading.defect:
         return _Problem(JOB_FAILED, f"cannot run, because {reading.defect}", 0)
     return None
+
+
+def _erring(reading: JobReading) -> _Problem | None:
+    """Find repeated errors that a wrapper's exit status or a final hint conceals."""
+    runs = list(
+        takewhile(lambda it: error_in(after_success(it.lines)[-3:]), reversed(_ended(reading)))
+    )
+    clause = f"ended its last {len(runs)} runs with an error message"
+    return _Problem(JOB_OUTPUT, clause, len(runs), _own_words(reading), False) if runs[1:] else None
+
+
+def _lost_backup(reading: JobReading, memory: JobMemory) -> _Problem | None:
+    """Find a backup that the job no longer writes, although it writes its other files."""
+    newest_ms = max((it.run_ms for it in memory.outputs.values()), default=0)
+    for it in _backups(reading, memory):
+        runs = sum(
+            it.last.at_ms + SLACK_MS < run.started_ms <= newest_ms for run in _ended(reading)
+        )
+        if runs > 2:
+            clause = f"wrote no successor of {it.last.path} in {runs} runs"
+            return _Problem(JOB_OUTPUT, clause, runs, _own_words(reading), False)
+    return None
+
+
+def _backups(reading: JobReading, memory: JobMemory) -> list[OutputSeries]:
+    """Return the regular backups that the job's script still names."""
+    return [
+        it for it in memory.outputs.values() if it.is_backup and it.last in (reading.files or ())
+    ]
 
 
 def _small_output(reading: JobReading, memory: JobMemory) -> _Problem | None:
@@ -208,6 +252,8 @@ def _skipped(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem | 
     is_proven = bool(reason) or _has_error(reading)
     if last is None or skips <= (0 if is_proven else 2 * memory.usual_skips):
         return None
+    # Two days without a backup may be a weekend.
+    is_proven |= bool(_backups(reading, memory)) and now_ms - last.at_ms > MAX_BACKUP_GAP_MS
     if lock and lock.owner:
         reason = f"{lock.owner} holds its lock {lock.path}."
     clause = (
@@ -224,7 +270,8 @@ def _learned(reading: JobReading, memory: JobMemory, problem: _Problem | None) -
         runs = runs[: -problem.runs]
     good = [it for it in runs if not _has_failed(it)]
     # Without a status or any output, an earlier run may have had the present problem too.
-    proven = [it for it in good if it.failure == "" or (it.lines and not error_in(it.lines))]
+    clean = [it for it in good if it.failure == "" or (it.lines and not error_in(it.lines))]
+    proven = [it for it in clean if it.failure == "" or any(map(is_success, it.lines[-3:]))]
     written = [it.good_ms for it in memory.outputs.values() if it.is_regular]
     if problem is not None and problem.check is JOB_FAILED and problem.runs:
         written = [
@@ -239,7 +286,7 @@ def _learned(reading: JobReading, memory: JobMemory, problem: _Problem | None) -
     return replace(
         memory,
         succeeded_ms=succeeded_ms,
-        has_worked=memory.has_worked or bool(succeeded_ms or (good and problem is None)),
+        has_worked=memory.has_worked or bool(succeeded_ms or clean or (good and problem is None)),
         longest_ms=max((memory.longest_ms, *lengths)),
         usual_skips=max(memory.usual_skips, 0 if skips else memory.skips),
         skips=skips if is_excused and max(written, default=0) > memory.critical_ms else 0,
@@ -262,9 +309,9 @@ def _state(
     if is_good and (file := next(written, None)):
         return state, f"wrote {size(file.size)} to {file.path}"
     if is_good:
-        return state, "succeeded" if ended[-1].failure == "" else "its output has no error"
+        return state, "succeeded" if ended[-1].failure == "" else "its output reports success"
     if error := error_in(ended[-1].lines):
-        return state, f"went on after {quoted(error)}"
+        return state, f"reported {quoted(error)}; its result is not checked"
     offer = "" if job.is_packaged else f"; {HEARTBEAT_OFFER}"
     return state, f"it starts, but its result is not checked{offer}"
 
@@ -290,4 +337,5 @@ def _finding(
         details=(f"{job.origin} runs {reading.program or 'it'} as {job.user} ({job.schedule}).",),
         next_command=problem.command or job.next_command,
         value=problem.runs,
+        address=reading.wait.address if reading.wait else "",
     )

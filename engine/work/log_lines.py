@@ -2,16 +2,26 @@
 
 import re
 from collections.abc import Sequence
+from itertools import takewhile
 
 from engine.telemetry.levels import find_level, is_error_level
 from engine.walk.errors import LoggedError, decisive_error
 
 _TRACE = re.compile(
-    r"\s|$|Traceback \(most|#\d+ |During handling of|The above exception|Stack trace"
+    r"\s(?!\s*(?:\d{4}-|\d\d:\d\d|\[\S\] ))|$|Traceback \(most|#\d+ |During handling of|The above exception|Stack trace"
 )
 _STATED = re.compile(
     r"(?i)(?:error|exception|fatal|panic|failed|failure)\w*(?: \[\w+\])?[:!]|\bfailed(?: to| with|\.?$)"
-    r"|: (?:command )?not found|\b(?:cannot|can't|could not|couldn't|unable to) |denied"
+    r"|: (?:command )?not found|\b(?:cannot|can't|could not|couldn't|unable to) |(?:permission|access) denied"
+)
+_CERTAIN = re.compile(
+    r"\bFAIL$|^(?:\S+: line \d+: +\d+ )?(?:Killed|Aborted|Segmentation fault|Bus error)(?:$|  | \(core)"
+    r"|^(?:curl: \(\d+\)|Unknown command)|with error status|^\s*(?:SQLSTATE\[|[\w\\]+Exception\s*$)"
+)
+"""The failures that shells and common tools report without a level."""
+_SUCCESS = re.compile(
+    r"(?i)(?<!not )(?<!\b0 )\b(?:succe(?:eded|ss\w*)|ok|done|finished|completed?|processed|performed"
+    r"|executed|sent|delivered|stored|saved)\b"
 )
 
 
@@ -22,6 +32,8 @@ def is_trace(line: str) -> bool:
 
 def is_error(line: str) -> bool:
     """Check whether a line reports an error. ``Removed 3 invalid sessions`` reports none."""
+    if _CERTAIN.search(line):
+        return True
     if is_trace(line):
         return False
     if level := find_level(line):
@@ -32,14 +44,36 @@ def is_error(line: str) -> bool:
 
 def error_in(lines: Sequence[str]) -> LoggedError | None:
     """Return the decisive error among some lines."""
-    stated = list(filter(is_error, lines))
+    stated = list(filter(is_error, lines)) or _raised(lines)
     return (decisive_error(stated) or LoggedError(stated[0])) if stated else None
 
 
+def is_success(line: str) -> bool:
+    """Check whether a line reports finished work."""
+    return _SUCCESS.search(line) is not None and not (is_trace(line) or is_error(line))
+
+
+def after_success(lines: Sequence[str]) -> list[str]:
+    """Return the lines that no report of finished work follows."""
+    return list(takewhile(lambda it: not is_success(it), reversed(lines)))[::-1]
+
+
 def ends_with_error(lines: Sequence[str]) -> bool:
-    """Check whether the last message is an error. A runtime may add a brace and its version."""
-    messages = [it for it in lines if not (is_trace(it) or re.fullmatch(r"\W+|\S+ v[\d.]+", it))]
-    return any(map(is_error, messages[-1:]))
+    """Check whether the last message is an error, or only a hint after a fatal one."""
+    # A runtime may add a brace and its version.
+    messages = [
+        it
+        for it in after_success(lines)
+        if is_error(it) or not (is_trace(it) or re.fullmatch(r"\W+|\S+ v[\d.]+", it))
+    ]
+    is_fatal = any(it.lower().startswith("fatal:") for it in messages[-3:])
+    return is_fatal or any(map(is_error, messages[-1:])) or bool(_raised(lines))
+
+
+def _raised(lines: Sequence[str]) -> list[str]:
+    """Return the last line if it ends a traceback of Python, whose exceptions can have any name."""
+    has_frame = any(re.match(r" +File .*, line \d", it) for it in lines[-4:-1])
+    return [lines[-1]] if has_frame and is_trace(lines[-2]) else []
 
 
 def last_messages(lines: Sequence[str]) -> list[str]:

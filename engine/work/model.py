@@ -106,6 +106,8 @@ class Wait(NamedTuple):
     is_socket: bool = False
     service: str = ""
     """The monitored service at the other end."""
+    address: str = ""
+    port: int = 0
 
 
 class JobReading(msgspec.Struct, frozen=True, kw_only=True):
@@ -113,6 +115,8 @@ class JobReading(msgspec.Struct, frozen=True, kw_only=True):
 
     job: ScheduledJob
     program: str = ""
+    version: int = 0
+    """A checksum of the command. It is too short to confirm a guessed password."""
     defect: str = ""
     """Why the job's program cannot be executed, as a clause."""
     files: tuple[WrittenFile, ...] | None = ()

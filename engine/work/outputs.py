@@ -18,7 +18,14 @@ EMPTY_BYTES = 45
 NEW_SIZE_MS = 7 * 86_400_000
 """A smaller file that is not empty becomes the usual one after this time."""
 SLACK_MS, MAX_RUN_MS = 2_000, 6 * 3_600_000
-_ARCHIVE = re.compile(r"\.(?:sql|dump|bak|tar|tgz|zip|rdb|gz|xz|bz2|zst)$")
+TINY_FRACTION = 100
+_BACKUP = re.compile(
+    r"(?:\.(?:sql|dump|bak|tar|tgz|rdb|db|sqlite3?)|(?:backup|dump).{0,200}\.(?:gz|xz|bz2|zst|zip))(?:\.\w{2,3})?$"
+)
+"""Unlike an export, a backup is never rightly empty."""
+_DATE = re.compile(
+    r"\d+|(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Ju[nl]|Aug|Sep|Oct|Nov|Dec)[a-z]{0,6}"
+)
 
 
 class OutputSeries(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,8 +48,13 @@ class OutputSeries(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_empty(self) -> bool:
-        """Whether the last file is an archive without content."""
-        return _is_empty(self.last)
+        """Whether the last file is a backup with hardly any content."""
+        return _is_empty(self.last, self.sizes)
+
+    @property
+    def is_backup(self) -> bool:
+        """Whether each run is expected to write a backup."""
+        return self.is_regular and _BACKUP.search(self.last.path) is not None
 
 
 def with_files(
@@ -52,7 +64,7 @@ def with_files(
     runs = [*(JobRun(started_ms=it) for it in job.earlier_ms), *job.runs]
     starts, found = [it.started_ms for it in runs], dict(known)
     for file in sorted(files):
-        key = re.sub(r"\d+", "#", file.path)
+        key = _DATE.sub("#", file.path)
         series, index = found.get(key), bisect_right(starts, file.at_ms + SLACK_MS) - 1
         is_unfinished = any(it.pid and it.started_ms <= file.at_ms + SLACK_MS for it in job.runs)
         if index < 0 or is_unfinished or (series and file.at_ms <= series.last.at_ms):
@@ -73,15 +85,18 @@ def with_files(
     return dict(sorted(found.items(), key=lambda it: -it[1].last.at_ms)[:MAX_SERIES])
 
 
-def _is_empty(file: WrittenFile) -> bool:
-    return file.size <= EMPTY_BYTES and _ARCHIVE.search(file.path) is not None
+def _is_empty(file: WrittenFile, sizes: tuple[int, ...]) -> bool:
+    # An incremental archive can have any size.
+    is_even = len(sizes) >= REGULAR_RUNS and max(sizes) < 2 * min(sizes)
+    limit = max(EMPTY_BYTES, min(sizes) // TINY_FRACTION if is_even else 0)
+    return file.size <= limit and _BACKUP.search(file.path) is not None
 
 
 def _with_size(series: OutputSeries, file: WrittenFile) -> OutputSeries:
     usual = min(series.sizes) if len(series.sizes) >= REGULAR_RUNS else 0
     is_small = usual >= MIN_USUAL_BYTES and file.size * SMALL_FRACTION < usual
     is_accepted = series.small >= REGULAR_RUNS and file.at_ms - series.good_ms > NEW_SIZE_MS
-    if _is_empty(file) or (is_small and not is_accepted):
+    if _is_empty(file, series.sizes) or (is_small and not is_accepted):
         return replace(series, last=file, small=series.small + 1)
     sizes = (*series.sizes, file.size)[-MAX_SIZES:]
     return replace(series, last=file, sizes=sizes, good_ms=file.at_ms, small=0)

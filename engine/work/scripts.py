@@ -6,23 +6,29 @@ A path is only a candidate. The times at which its files change decide whether i
 import posixpath
 import re
 from collections.abc import Mapping
+from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 MAX_PATHS, MAX_VARIABLES, MAX_VALUE_CHARS = 32, 200, 300
+MAX_EXPANSIONS = 500
 _COMMENT = re.compile(r"(?m)^[ \t]*#.*")
 _SUBSTITUTION = re.compile(r"\$\([^()\n]{0,200}\)|`[^`\n]{0,200}`")
 _ASSIGNMENT = re.compile(r"""(?<![^\s;])([A-Za-z_]\w{0,60}) ?= ?["']?([^\s;"']{1,300})""")
+_WHOLE_ASSIGNMENT = re.compile(r"""(?<![\w-])[\w-]+=(?:\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^\s;&|])*""")
+_USER_OPTION = re.compile(r"\b(?:sudo|runuser)(?: -[A-Za-z])* -\w?u \S+")
 _VARIABLE = re.compile(r"\$\{(\w+)(?::?[-=]([^}\n]{0,200}))?\}|\$(\w+)")
 _PATH = re.compile(r"(?<![\w/.:*}-])/[\w.@+-][\w./@+*-]{0,300}")
 _REDIRECTION = re.compile(r"(>>|2>|&>|tee -a |>) ?([\w./@+*-]{1,300})( 2>&1)?")
 _LOG = re.compile(r"^/var/log/|/logs?/|[._-](?:log|err|out)(?:\.|$)")
 _LOCK = re.compile(r"(?i)(?:[./_-](?:lock|lck)(?:file|dir|\.d)?|\.pid|\.running)$|/lock/.")
-_REMOVAL = re.compile(r"\b(?:rm|rmdir|unlink\w*|remove)\b")
+_REMOVAL = re.compile(
+    r"(?i)\b(?:rm|rmdir|unlink\w*|remove)\b[^;&\n]{0,200}(?:lo?ck|pid|running)|(?:lock|pid)\w{0,20}\.unlink"
+)
 _KERNEL_LOCK = re.compile(r"(?i)flock|lockf\b|fcntl|filelock")
 _SYSTEM = re.compile(r"/(?:dev|proc|sys|etc|usr|s?bin|lib\w*)(?:/|$)")
 _WRAPPER = re.compile(
     r"(?:ba|da|z)?sh|env|exec|nice|ionice|flock|timeout|chronic|nohup|sudo|run-one|time"
-    r"|(?:python|php|perl|ruby|node)[\d.]*|[-\d].*|.*=.*|!|\w+-cat"
+    r"|(?:python|php|perl|ruby|node)[\d.]*|[-\d].*|.*=.*|!|if|then|else|\w+-cat"
 )
 _PREPARATION = frozenset({"cd", "test", "[", ".", "source", "sleep", "umask", "export", "command"})
 
@@ -43,12 +49,12 @@ class Mentions(NamedTuple):
         # A compressor adds its own suffix.
         own = [it for it in parts if it not in ("gz", "xz", "bz", "zst", "gpg")]
         is_data = not (_LOG.search(path) or _LOCK.search(path) or path in self.logs)
-        return (
-            is_data and bool(own) and self.words.issuperset(own) and own[-1] not in ("tmp", "part")
-        )
+        patterns = (it for it in self.paths if 0 < it.count("*") <= 4 and not it.endswith("*"))
+        is_named = self.words.issuperset(own) or any(fnmatchcase(path, it) for it in patterns)
+        return is_data and bool(own) and is_named and own[-1] not in ("tmp", "part")
 
 
-def expanded(text: str, variables: Mapping[str, str]) -> str:
+def expanded(text: str, variables: Mapping[str, str], *, keeps_assignments: bool = True) -> str:
     """Return a script without comments and quotation marks, and with the values of its variables."""
     values = dict(variables)
 
@@ -59,17 +65,19 @@ def expanded(text: str, variables: Mapping[str, str]) -> str:
     text = re.sub(r"(?<![^\s=>])~/", "$HOME/", text)
     for name, value in _ASSIGNMENT.findall(text)[:MAX_VARIABLES]:
         values[name] = _VARIABLE.sub(value_of, value)
-    return re.sub("[\"']", "", _VARIABLE.sub(value_of, text))
+    text = text if keeps_assignments else _WHOLE_ASSIGNMENT.sub("", text)
+    return re.sub("[\"']", "", _VARIABLE.sub(value_of, text, MAX_EXPANSIONS))
 
 
 def working_directory(command: str, directory: str) -> str:
     """Return the directory in which the program of an expanded command runs."""
     found = re.match(r"\s*cd +([^\s;&]+)", command)
-    return posixpath.join(directory, found[1]) if found else directory
+    return posixpath.join(directory, found[1][:MAX_VALUE_CHARS]) if found else directory
 
 
-def program_of(command: str) -> str:
-    """Return the script or program that does the work of an expanded command."""
+def program_of(command: str, variables: Mapping[str, str]) -> str:
+    """Return the script or program that does the work of a command. An assignment may be a password."""
+    command = _USER_OPTION.sub("", expanded(command, variables, keeps_assignments=False))
     for part in re.split(r"&&|\|\||[;|]", command):
         words = re.split(r"\d?>", part)[0].strip(" ({})").split()
         if words and words[0] not in _PREPARATION:

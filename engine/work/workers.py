@@ -131,6 +131,7 @@ def judge_worker(
         if situation.excuse:
             return WorkerVerdict(memory, replace(health, detail=f"{silence}; {situation.excuse}"))
         finding = _finding(name, FindingSeverity.CRITICAL, late, f"It {reason}.", now_ms)
+        finding = replace(finding, address=situation.wait.address if situation.wait else "")
         if situation.wait and situation.wait.service and not situation.waits_for_store:
             # The map may lack this call, and the server's incident should cover the worker.
             finding = replace(finding, affected=(situation.wait.service,))

@@ -27,8 +27,8 @@ class ProgressWatch:
 
     def has_stopped(self, readings: ChangeReadings, now_ms: int) -> bool:
         """Check whether the checks report a stall that began with the deployment."""
-        is_busy = readings.service in (
-            it.service
+        is_busy = any(
+            it.service == readings.service
             for it in self._window.checks.current(now_ms)
             if it.check.id == BUSY_CONSUMER.id
         )

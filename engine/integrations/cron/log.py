@@ -9,9 +9,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.work.model import MAX_JOBS, MAX_RUNS, JobRun
+from engine.work.model import MAX_JOBS, MAX_RUN_LINES, MAX_RUNS, JobRun
 
 _START = re.compile(r"\((\S+)\) CMD \((?:\[(\d{1,7})\] )?(.*)\)")
+_OUTPUT = re.compile(r"\((\S+)\) CMDOUT \((.*)\)")
 _FAILURE = re.compile(
     r"grandchild #(\d{1,7}) (?:failed with exit status (\d+)|terminated by signal (\d+))"
 )
@@ -65,6 +66,8 @@ class CronLog:
             self.first_ms = self.first_ms or it.at_ms
             if start := _START.fullmatch(it.text):
                 self.start(run_key(start[1], start[3]), it.at_ms, int(start[2] or it.pid))
+            elif output := _OUTPUT.fullmatch(it.text):
+                self._add_output(output[1], output[2])
             elif failure := _FAILURE.search(it.text):
                 how = f"exit code {failure[2]}" if failure[2] else f"signal {failure[3]}"
                 for runs in self.runs.values():
@@ -73,6 +76,12 @@ class CronLog:
                     )
             elif _REFUSAL.search(it.text) and not re.search(r"\) (?:CMD|END|MAIL)", it.text):
                 self.refusals.append(it)
+
+    def _add_output(self, user: str, line: str) -> None:
+        """Keep a line that cronie has logged. It names no job, so the user must run only one."""
+        own = [it for key, it in self.runs.items() if key.startswith(f"{user} ") and it[-1].pid]
+        if len(own) == 1 and line not in (run := own[0][-1]).lines:
+            own[0][-1] = replace(run, lines=(*run.lines, line)[-MAX_RUN_LINES:])
 
     def start(self, key: str, at_ms: int, pid: int) -> None:
         """Record a run, unless it is known."""

@@ -27,7 +27,7 @@ from engine.work.model import (
     ScheduledJob,
 )
 from engine.work.read.waits import started_ms
-from engine.work.scripts import expanded, program_of
+from engine.work.scripts import program_of
 
 SETTLE_MS = 4_000
 """A run counts as ended only this long after its start, so that its messages have arrived."""
@@ -159,7 +159,7 @@ class CronSource:
                     pid=0,
                     ended_ms=now_ms if now_ms - self._polled_ms < MAX_POLL_GAP_MS else 0,
                     failure=run.failure or ("" if is_success else None),
-                    lines=tuple(own[-MAX_RUN_LINES:]),
+                    lines=tuple(own[-MAX_RUN_LINES:]) or run.lines,
                 )
 
     def _definition(self, name: str, entry: CronEntry, now_ms: int) -> JobDefinition:
@@ -251,7 +251,7 @@ def _named(entries: Sequence[CronEntry]) -> Iterator[tuple[str, CronEntry]]:
     """Name each job after its file if it has one of its own, and otherwise after its program."""
     counts, taken = Counter(it.path for it in entries), Counter[str]()
     for it in entries:
-        name = program_of(expanded(it.command, it.variables))
+        name = program_of(it.command, it.variables)
         if directory := re.search(r"run-parts.*(/etc/cron\.\w+)", it.command):
             name = directory[1]
         elif it.path.startswith("/etc/cron.") and (counts[it.path] == 1 or it.is_packaged):

@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 from cronsim import CronSim, CronSimError
 
+from engine.work.scripts import MAX_VARIABLES
+
 MAX_LINE_CHARS = 2_000
 """Twice the length of the longest command that cron accepts."""
 _MACROS = {
@@ -44,7 +46,8 @@ def entries_in(path: str, text: str, owner: str = "") -> Iterator[CronEntry]:
     for number, raw in enumerate(text.split("\n"), start=1):
         line = raw[:MAX_LINE_CHARS].lstrip()
         if assignment := _VARIABLE.fullmatch(line):
-            variables = {**variables, assignment[1]: assignment[3]}
+            if len(variables) < MAX_VARIABLES:
+                variables = {**variables, assignment[1]: assignment[3]}
             continue
         count = 1 if line.lstrip("-").startswith("@") else 5
         fields = line.removeprefix("-").split(None, count + (not owner))

@@ -1,21 +1,16 @@
 """Decides from a worker's recent log alone whether all of its work fails. No I/O."""
 
-import re
 from collections import Counter
 from collections.abc import Sequence
 
 from engine.walk.errors import MAX_LINE_CHARS
 from engine.walk.model import LOG_SLACK_S, LogLine
-from engine.work.log_lines import is_error, is_trace
+from engine.work.log_lines import is_error, is_success, is_trace
 from engine.work.rhythm import kind_of
 
 MIN_FAILURES, MIN_AFTER_SUCCESS = 3, 5
 """The failures in a row that are needed. A few after a success may be chance."""
 SAME_FAILURE_S, MIN_QUIET_S = 0.25, 15.0
-_SUCCESS = re.compile(
-    r"(?i)(?<!not )(?<!\b0 )\b(?:succe(?:eded|ss\w*)|ok|done|finished|completed?|processed|performed"
-    r"|executed|sent|delivered|stored|saved)\b"
-)
 
 
 def failing_span_s(lines: Sequence[LogLine], *, has_stalled: bool = False) -> float:
@@ -34,7 +29,7 @@ def failing_span_s(lines: Sequence[LogLine], *, has_stalled: bool = False) -> fl
             earlier.clear()
         elif has_stalled or is_trace(text):
             continue
-        elif _SUCCESS.search(text):
+        elif is_success(text):
             needed = MIN_AFTER_SUCCESS
             break
         else:

@@ -3,6 +3,7 @@
 Any user can write a job that names any path, so a file counts only if the job's user can read it.
 """
 
+import glob
 import os
 import posixpath
 import re
@@ -35,7 +36,7 @@ class JobFiles:
         self._user, variables = user_with_name(definition.job.user), definition.variables
         self._command = expanded(definition.command, variables)
         self._directory = working_directory(self._command, definition.directory)
-        word = program_of(self._command)
+        word = program_of(definition.command, variables)
         path = posixpath.normpath(posixpath.join(self._directory, word))
         if "/" not in word and not files.is_file(path):
             path = files.which(word, variables.get("PATH", os.defpath)) or ""
@@ -78,7 +79,15 @@ class JobFiles:
         return ""
 
     def _matching(self, pattern: str) -> Iterator[WrittenFile]:
-        for path in files.glob(pattern, MAX_ENTRIES):
+        """Yield the files that match. Of several matching directories, only the last names count."""
+        directory, name = posixpath.split(pattern)
+        if re.search(r"[?\[]", pattern) or "*" in posixpath.dirname(directory):
+            return
+        parents = files.glob(directory, MAX_ENTRIES) if "*" in directory else [directory]
+        newest = sorted(parents)[-MAX_DIRECTORIES:]
+        for path in (
+            it for at in newest for it in files.glob(f"{glob.escape(at)}/{name}", MAX_ENTRIES)
+        ):
             found = files.status_or_none(path, follow=False)
             if found and stat.S_ISREG(found.st_mode):
                 yield WrittenFile(found.st_mtime_ns // 1_000_000, found.st_size, path)

@@ -1,7 +1,9 @@
 """Reads the jobs of all schedulers, with their files and processes."""
 
+import zlib
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
 
@@ -58,7 +60,7 @@ class JobReader:
                 gaps[scheduler] = str(error)
         if len(found) > MAX_JOBS:
             gaps["this machine"] = f"only {MAX_JOBS} of {len(found)} jobs are checked"
-        jobs = sorted(found.values(), key=lambda it: it.job.is_packaged)[:MAX_JOBS]
+        jobs = sorted(found.values(), key=_priority)[:MAX_JOBS]
         self._known = {
             it.job.name: self._known.get(it.job.name) or _KnownJob(JobReading(job=it.job))
             for it in jobs
@@ -72,32 +74,16 @@ class JobReader:
             known = self._known[it.job.name]
             limit_ms = PROBLEM_REFRESH_MS if it.job.name in failing else REFRESH_MS
             if it != known.definition or not 0 <= now_ms - known.read_ms < limit_ms:
-                due.append((it, known, own := JobFiles(it)))
-                known.definition, known.read_ms, known.logs = it, now_ms, own.mentions.logs
+                known.definition, known.read_ms = it, now_ms
+                unread = replace(it.job, remark="not checked: its files cannot be read")
+                known.reading = JobReading(job=replace(unread, runs=()), files=None)
+                with suppress(OSError, ValueError):  # Any user can write a job.
+                    due.append((it, known, own := JobFiles(it)))
+                    known.logs = own.mentions.logs
         writers = Counter(log for it in self._known.values() for log in it.logs)
         for it, known, own in due:
-            # A service manager reports such a defect itself, and may use another root directory.
-            defect = "" if it.job.unit else own.defect()
-            ended = [run for run in it.job.runs if not run.pid]
-            if ended and ended[-1].started_ms not in known.results:
-                logs = (log for log in known.logs if writers[log] == 1)
-                lines = (
-                    at for log in logs for at in own.output_of(ended[-1], log, known.log_sizes)
-                )
-                is_recent = now_ms - ended[-1].started_ms < MIN_OVERRUN_MS and bool(known.results)
-                known.results[ended[-1].started_ms] = (tuple(lines), defect * is_recent)
-            known.results = {
-                at: one
-                for at, one in known.results.items()
-                if any(at == run.started_ms for run in ended)
-            }
-            known.reading = JobReading(
-                job=replace(it.job, runs=tuple(_completed(run, known) for run in it.job.runs)),
-                program=own.program,
-                defect=defect,
-                files=own.outputs(),
-                lock=own.lock(),
-            )
+            with suppress(OSError, ValueError):
+                known.reading = _with_files(it, known, own, writers, now_ms)
 
     def _current(
         self, definition: JobDefinition, services: Sequence[ServiceTarget], now_ms: int
@@ -114,6 +100,36 @@ class JobReader:
         if now_ms - run.started_ms >= MIN_OVERRUN_MS:
             wait = read_wait(ServiceTarget(name=job.origin, pids=(run.pid,)), services)
         return replace(known.reading, wait=wait, activity=activity_of([run.pid]))
+
+
+def _priority(definition: JobDefinition) -> tuple[bool, bool]:
+    """Put the system's own jobs first, so that no user's table displaces them."""
+    job = definition.job
+    return job.is_packaged, not (job.unit or job.user == "root" or job.origin.startswith("/etc/"))
+
+
+def _with_files(
+    definition: JobDefinition, known: _KnownJob, own: JobFiles, writers: Counter[str], now_ms: int
+) -> JobReading:
+    job = definition.job
+    # A service manager reports such a defect itself, and may use another root directory.
+    defect = "" if job.unit else own.defect()
+    ended = [it for it in job.runs if not it.pid]
+    if ended and ended[-1].started_ms not in known.results:
+        logs = (it for it in known.logs if writers[it] == 1)
+        lines = (at for it in logs for at in own.output_of(ended[-1], it, known.log_sizes))
+        is_recent = now_ms - ended[-1].started_ms < MIN_OVERRUN_MS and bool(known.results)
+        known.results[ended[-1].started_ms] = (tuple(lines), defect * is_recent)
+    starts = {it.started_ms for it in ended}
+    known.results = {at: it for at, it in known.results.items() if at in starts}
+    return JobReading(
+        job=replace(job, runs=tuple(_completed(it, known) for it in job.runs)),
+        program=own.program,
+        version=1 + zlib.crc32(definition.command.encode(errors="replace")) % 251,
+        defect=defect,
+        files=own.outputs(),
+        lock=own.lock(),
+    )
 
 
 def _completed(run: JobRun, known: _KnownJob) -> JobRun:

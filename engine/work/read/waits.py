@@ -47,12 +47,19 @@ def read_wait(target: ServiceTarget, services: Sequence[ServiceTarget]) -> Wait 
         path, holder = lock
         return Wait(f"waits for a lock on {path}, which {holder.name} (process {holder.pid}) holds")
     if addresses := connecting_to(processes):
-        return Wait(f"cannot connect to {addresses[0]}")
+        return _socket_wait(f"cannot connect to {addresses[0]}", addresses[0])
     if awaited := awaited_peer(processes):
         peer = awaited[0]
         name = f"{peer.service} ({peer.address})" if peer.service else peer.address
-        return Wait(f"waits for a response from {name}", is_socket=True, service=peer.service)
+        return _socket_wait(f"waits for a response from {name}", peer.address)._replace(
+            is_socket=True, service=peer.service
+        )
     return _local_wait(workers, is_alone=len(processes) == 1)
+
+
+def _socket_wait(clause: str, address: str) -> Wait:
+    host, _, port = address.rpartition(":")
+    return Wait(clause, address=host.strip("[]"), port=int(port) if port.isdecimal() else 0)
 
 
 def _local_wait(workers: Sequence[ProcessState], *, is_alone: bool) -> Wait | None:

@@ -14,6 +14,8 @@ from engine.work.rhythm import kind_of
 from engine.work.workers import WorkerLog, WorkerSituation
 
 _QUOTED_ERRORS = 4
+_BROKER_PORTS = frozenset({1883, 8883, 4222, 5432, 5671, 5672, 6379, 6380, 9092, 11300, 61613})
+"""An idle consumer of a hosted broker waits on one of these."""
 
 
 @reading("work.log", key=lambda service, _: service.name, is_optional=True)
@@ -53,7 +55,6 @@ def read_situation(worker: ServiceTarget, services: Sequence[ServiceTarget], /) 
         wait=wait,
         activity=activity_of(worker.pids),
         servers=tuple((it.name, started_ms(pid)) for it in called for pid in it.pids[:1]),
-        waits_for_store=any(
-            wait and it.name == wait.service and it.kind != "http" for it in services
-        ),
+        waits_for_store=(wait is not None and wait.port in _BROKER_PORTS)
+        or any(wait and it.name == wait.service and it.kind != "http" for it in services),
     )

@@ -143,7 +143,7 @@ def test_an_entry_that_keeps_a_daemon_running_is_no_problem():
     ],
 )
 def test_the_program_is_found_behind_its_wrappers(command, program):
-    assert program_of(command) == program
+    assert program_of(command, {}) == program
 
 
 def test_a_script_names_its_output_its_log_and_its_lock():
@@ -167,3 +167,47 @@ def test_a_file_that_is_seen_before_its_run_is_logged_stays_expected():
     job.judge(HOUR + 1_000)
     assert job.run().health.detail.startswith("wrote")
     assert outcome(job.run()) == ("job.output", WARNING)
+
+
+@pytest.mark.parametrize(
+    "prefix",
+    ["KEY=wJal/bPxRfi", "KEY='a;Tr0ub'", 'KEY="two words"', "KEY=$PHRASE", "sudo -u www-data"],
+)
+def test_no_password_becomes_the_name_of_a_job(prefix):
+    assert program_of(f"{prefix} borg create", {"PHRASE": "correct horse"}) == "borg"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "  2027-01-03 03:00:01 Running [backup:run] ..... 812ms FAIL",
+        "Killed",
+        "Fatal: unable to open config file\nIs there a repository at this location?\n/b",
+        'Traceback (most recent call last):\n  File "a", line 1\napp.DoesNotExist: no site',
+    ],
+)
+def test_a_failure_without_a_level_is_found(text):
+    assert outcome(Backup(0).run(lines=tuple(text.split("\n")))) == ("job.failed", WARNING)
+
+
+def test_unrecognised_output_is_no_success():
+    assert Backup(0).run(lines=("Is borg on the server?",)).health.state is Availability.UNKNOWN
+
+
+def test_runs_that_give_way_to_a_long_one_have_not_failed():
+    job = Backup()
+    job.run(pid=5)
+    assert job.run(failure="exit code 1").finding is None
+
+
+@pytest.mark.parametrize("size", [400, None])
+def test_a_lost_backup_pages_and_is_never_learned(size):
+    job = Backup()
+    assert [outcome(job.run(size)) for _ in range(200)][-1] == ("job.output", CRITICAL)
+
+
+def test_another_command_does_not_inherit_the_outputs():
+    job = Backup()
+    job.files = ()
+    assert job.run().finding is not None
+    assert job.judge(version=7).finding is None

@@ -8,6 +8,7 @@ from email.utils import parsedate_to_datetime
 
 from engine.host import files
 from engine.host.logs import read_log
+from engine.host.users import user_with_name
 from engine.integrations.cron.log import CronMessage, run_key, syslog_messages
 from engine.integrations.systemd.walk_journal import journal_entries
 from engine.work.model import MAX_RUN_LINES
@@ -29,17 +30,27 @@ def read_messages(since_ms: int, now: datetime) -> list[CronMessage]:
     """
     try:
         matches = (f"--since=@{since_ms // 1_000}",) * bool(since_ms)
-        entries = journal_entries((*matches, "SYSLOG_FACILITY=9"), ("SYSLOG_PID",), MAX_MESSAGES)
+        entries = journal_entries(
+            (*matches, "SYSLOG_FACILITY=9"), ("SYSLOG_PID", "_UID"), MAX_MESSAGES
+        )
     except OSError:
         if not (path := next(filter(files.is_file, _FILES), "")):
             raise
         text = read_log(path, MAX_FILE_BYTES).decode(errors="replace")
         return [it for it in syslog_messages(text, now) if it.at_ms >= since_ms]
+    entries = [it for it in entries if _may_log(it.fields.get("_UID", "0"), it.text)]
     pids = (it.fields.get("SYSLOG_PID", "") for it in entries)
     return [
         CronMessage(round(it.at_s * 1_000), int(pid[:7]) if pid.isdecimal() else 0, it.text)
         for it, pid in zip(entries, pids, strict=True)
     ]
+
+
+def _may_log(uid: str, text: str) -> bool:
+    """Check that a message is from root, or is the start of its sender's own job."""
+    named = re.match(r"\(([\w.@-]+)\) CMD \(.*\)$", text)
+    user = user_with_name(named[1]) if named and uid != "0" else None
+    return uid == "0" or (user is not None and str(user.uid) == uid)
 
 
 def tagged_lines(command: str, uid: int, since_ms: int) -> list[tuple[int, str]]:
@@ -74,7 +85,7 @@ def _lines_of(mail: str) -> Iterator[tuple[str, int, str]]:
     subject, date = _SUBJECT.search(head), re.search(r"(?m)^Date: (.*)", head)
     # Mail from another machine has a header "Received: from HOST (ADDRESS)".
     is_local = "\nX-Cron-Env: " in head and not re.search(r"(?m)^Received: from (?!\S+ by )", head)
-    with suppress(ValueError):
+    with suppress(ValueError, OverflowError):
         if subject and date and is_local:
             key, at = (
                 run_key(subject[1], subject[2].removesuffix(" (failed)")),
