@@ -7,6 +7,7 @@ _RULES = tuple(
     for hints, pattern in (
         # RQ: ``mail: app.send('a') (ID)``
         ((") (",), r"(: \w{1,100}\.[\w.]{1,200}\().{1,2000}(\) \([\w-]{1,64}\))"),
+        ((" job in ",), r"(Successfully completed [\w.]{1,200}\().{1,2000}(\) job in )"),
         # Sidekiq's JSON, and the requests and messages of Celery
         (
             ("jid", "kwargs", "argsrepr"),

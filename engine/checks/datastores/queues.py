@@ -257,6 +257,10 @@ class _Progress:
             self.idle_ms = now_ms
         if [it.activity for it in queue.workers] != [it.activity for it in self.last.workers]:
             self.active_ms = now_ms
+            # Short jobs come and go between two readings.
+            starts = [[it.started_ms for it in each.workers] for each in (queue, self.last)]
+            if starts[0] == starts[1] and queue.held == () and not queue.length:
+                self.succeeded_ms = now_ms
         if (count := queue.redeliveries - self.last.redeliveries) > 0:
             self.redelivered = [*self.redelivered[-MAX_JOBS:], (now_ms, count)]
         seen = (it for it in (*self.returned, *queue.reserved) if it.is_redelivered)
@@ -397,7 +401,7 @@ def _health(
     elif queue.length and not (queue.consumers or progress.was_consumed):
         state, detail = Availability.UNKNOWN, "no consumer is known"
     return WorkHealth(
-        f"{queue.system} queue {queue.name}",
+        f"{queue.name} ({queue.system})",
         WorkKind.QUEUE,
         state,
         detail,

@@ -123,7 +123,7 @@ def queue_health(spool: Spool, service: str, finding: CheckFinding | None) -> Wo
     """Return the state of a queue. It lists no consumer, because a restart of Postfix loses no mail."""
     is_down = finding is not None and finding.severity > FindingSeverity.INFO
     return WorkHealth(
-        f"mail queue of {service} {spool.config_directory}".rstrip(),
+        f"mail in {service} {spool.config_directory}".rstrip(),
         WorkKind.QUEUE,
         Availability.DOWN if is_down else Availability.UP,
         finding.summary if finding else "",

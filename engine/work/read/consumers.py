@@ -207,6 +207,7 @@ class ConsumerReader:
             return replace(worker, absence=absence, jobs=())
         if busy is not None:
             worker = replace(worker, jobs=(*log.unfinished, *[UNNAMED] * busy)[:busy][:MAX_JOBS])
+            worker = replace(worker, activity=_switches(filter(_awaits_job, pids)))
         elif worker.system == CELERY and is_delayed and log.unfinished:
             worker = replace(worker, jobs=log.unfinished[:MAX_JOBS])
         return self._with_wait(worker, service, pids) if is_delayed else worker
@@ -238,7 +239,6 @@ class ConsumerReader:
             leaves = [it for it in leaves if _leads_group(it)] or leaves
         wait = read_wait(replace(service, pids=tuple(leaves)), self._context.services)
         awaited = self._context.service(wait.service) if wait else None
-        switches = sum(sum(status_numbers(it, "voluntary_ctxt_switches")) for it in leaves)
         is_alone = [it.threads for it in stats] == [1]
         return replace(
             worker,
@@ -246,7 +246,7 @@ class ConsumerReader:
             is_suspended=any(it.state == "T" for it in stats),
             waits_for_store=awaited is not None and awaited.kind != "http",
             is_polling=is_alone and "poll" in proc_text(stats[0].pid, "wchan"),
-            activity=activity_of(leaves) + switches,
+            activity=activity_of(leaves) + _switches(leaves),
         )
 
 
@@ -269,6 +269,10 @@ def with_services(
         if isinstance(it, BrokerCollector):
             it.services = services
         yield it
+
+
+def _switches(pids: Iterable[int]) -> int:
+    return sum(sum(status_numbers(it, "voluntary_ctxt_switches")) for it in pids)
 
 
 def _leads_group(pid: int) -> bool:

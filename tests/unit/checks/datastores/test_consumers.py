@@ -118,6 +118,7 @@ def test_a_task_is_poison_while_it_keeps_crashing(end, now_ms, name):
         "02:53:39 high: app.send('Orchid') (5362af01-1f0a-4ff4-8938-24fd739e0409)",
         'WARN: {"job":{"class":"app.send","args":["Orchid"],"jid":"1"}}',
         "{'task': 'app.send', 'argsrepr': \"('Orchid',)\"}",
+        "Successfully completed app.send('Orchid') job in 0:00:00.1s on worker a",
         "Performing app.send (Job ID: 1) from Sidekiq(a) with arguments: Orchid",
         "Unregistered app.send\nb'[[\"Orchid\"], {}]' (81b)",
     ],
