@@ -79,6 +79,8 @@ class Consumer(msgspec.Struct, frozen=True, kw_only=True):
     """The jobs that its processes run, or None if they do not show that."""
     wait: str = ""
     """For example ``waits for a response from 10.0.0.5:443``."""
+    address: str = ""
+    """The IP address in ``wait``."""
     is_suspended: bool = False
     waits_for_store: bool = False
     is_polling: bool = False

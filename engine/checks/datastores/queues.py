@@ -301,6 +301,7 @@ class _Progress:
         # A queue with a fast consumer is empty at every reading.
         self.was_consumed |= not queue.length and bool(queue.consumers or queue.consumer_count)
         self.was_consumed |= bool(queue.workers) and not queue.is_guess
+        self.was_consumed |= queue.is_abandoned and all(it.system for it in queue.workers)
         self.arrivals += queue.length > self.last.length
         if queue.length > self.peak:
             self.peak, self.peak_ms = queue.length, now_ms
@@ -397,7 +398,10 @@ def _health(
         is_slow = found.check == BUSY_CONSUMER.id and now_ms - progress.moved_ms < IDLE_WARNING_MS
         state, detail = Availability.UP if is_slow else Availability.DOWN, found.summary
     elif queue.is_abandoned:
-        detail = _absences(queue)
+        state, detail = (
+            Availability.DOWN if queue.length and not queue.is_guess else state,
+            _absences(queue),
+        )
     elif queue.length and not (queue.consumers or progress.was_consumed):
         state, detail = Availability.UNKNOWN, "no consumer is known"
     return WorkHealth(
@@ -503,6 +507,7 @@ def _stall(
         command=next(logs, queue.command),
         value=queue.length,
         affected=() if worker else consumers,
+        address=next((it.address for it in queue.workers if it.wait), ""),
         details=[f"Likely producers: {listed(queue.producers)}"] if queue.producers else (),
     )
     return msgspec.structs.replace(finding, service=worker or finding.service)

@@ -42,6 +42,7 @@ MAX_WRAPPERS = 4
 """The processes of a service among which its worker is searched, as behind a shell."""
 LOG_PAUSE_MS, LOG_SPAN_MS = 10_000, 3_600_000
 """Each reading of a log may cost a program's start."""
+_SERVER_ADDRESS = re.compile(r"[ (\[]([\da-f.:]+)\]?:\d+\)?$")
 _WORKER_WORDS = ("worker", "consumer")
 
 
@@ -116,11 +117,14 @@ class ConsumerReader:
                 for main in service.pids
                 for it in process_tree(main, skip=mains, limit=MAX_WRAPPERS)
             )
-            lines: list[Sequence[str]] = list(map(arguments_of, pids))
-            if not lines and name not in self._commands:
+            found = list(filter(None, map(worker_command, map(arguments_of, pids))))
+            # A process title can have replaced the names of the queues.
+            if (found or not service.pids) and not any(it.queues for it in found):
                 described = self._described(service)
-                lines = [Platforms().of(described).command(described)]
-            if found := list(filter(None, map(worker_command, lines))):
+                found += filter(
+                    None, [worker_command(Platforms().of(described).command(described))]
+                )
+            if found:
                 self._commands[name] = min(found, key=lambda it: (it.is_scheduler, not it.queues))
         return self._commands
 
@@ -243,6 +247,7 @@ class ConsumerReader:
         return replace(
             worker,
             wait=wait.clause if wait and wait.service != self._broker else "",
+            address="".join(_SERVER_ADDRESS.findall(wait.clause)[:1]) if wait else "",
             is_suspended=any(it.state == "T" for it in stats),
             waits_for_store=awaited is not None and awaited.kind != "http",
             is_polling=is_alone and "poll" in proc_text(stats[0].pid, "wchan"),

@@ -127,3 +127,12 @@ def test_quotes_and_recordings_keep_the_task_without_its_arguments(line):
     for shown in (redact_example(line), str(HostRedactor().value({"MESSAGE": line}))):
         assert "app.send" in shown
         assert "Orchid" not in shown
+
+
+def test_a_growing_queue_is_critical_if_its_likely_worker_was_down_from_the_start():
+    history = QueueHistory()
+    queue = replace(MAIL, is_guess=True, workers=(replace(DEAD, system="Celery"),))
+    found = [
+        history.findings(STORE, [replace(queue, length=it)], 5_000 * it) for it in range(9, 25)
+    ]
+    assert found[-1][0].severity is CRITICAL
