@@ -257,6 +257,10 @@ class _Progress:
             self.idle_ms = now_ms
         if [it.activity for it in queue.workers] != [it.activity for it in self.last.workers]:
             self.active_ms = now_ms
+            # Short jobs come and go between two readings.
+            starts = [[it.started_ms for it in each.workers] for each in (queue, self.last)]
+            if starts[0] == starts[1] and queue.held == () and not queue.length:
+                self.succeeded_ms = now_ms
         if (count := queue.redeliveries - self.last.redeliveries) > 0:
             self.redelivered = [*self.redelivered[-MAX_JOBS:], (now_ms, count)]
         seen = (it for it in (*self.returned, *queue.reserved) if it.is_redelivered)
@@ -297,6 +301,7 @@ class _Progress:
         # A queue with a fast consumer is empty at every reading.
         self.was_consumed |= not queue.length and bool(queue.consumers or queue.consumer_count)
         self.was_consumed |= bool(queue.workers) and not queue.is_guess
+        self.was_consumed |= queue.is_abandoned and all(it.system for it in queue.workers)
         self.arrivals += queue.length > self.last.length
         if queue.length > self.peak:
             self.peak, self.peak_ms = queue.length, now_ms
@@ -393,11 +398,14 @@ def _health(
         is_slow = found.check == BUSY_CONSUMER.id and now_ms - progress.moved_ms < IDLE_WARNING_MS
         state, detail = Availability.UP if is_slow else Availability.DOWN, found.summary
     elif queue.is_abandoned:
-        detail = _absences(queue)
+        state, detail = (
+            Availability.DOWN if queue.length and not queue.is_guess else state,
+            _absences(queue),
+        )
     elif queue.length and not (queue.consumers or progress.was_consumed):
         state, detail = Availability.UNKNOWN, "no consumer is known"
     return WorkHealth(
-        f"{queue.system} queue {queue.name}",
+        f"{queue.name} ({queue.system})",
         WorkKind.QUEUE,
         state,
         detail,
@@ -499,6 +507,7 @@ def _stall(
         command=next(logs, queue.command),
         value=queue.length,
         affected=() if worker else consumers,
+        address=next((it.address for it in queue.workers if it.wait), ""),
         details=[f"Likely producers: {listed(queue.producers)}"] if queue.producers else (),
     )
     return msgspec.structs.replace(finding, service=worker or finding.service)

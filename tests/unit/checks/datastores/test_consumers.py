@@ -118,6 +118,7 @@ def test_a_task_is_poison_while_it_keeps_crashing(end, now_ms, name):
         "02:53:39 high: app.send('Orchid') (5362af01-1f0a-4ff4-8938-24fd739e0409)",
         'WARN: {"job":{"class":"app.send","args":["Orchid"],"jid":"1"}}',
         "{'task': 'app.send', 'argsrepr': \"('Orchid',)\"}",
+        "Successfully completed app.send('Orchid') job in 0:00:00.1s on worker a",
         "Performing app.send (Job ID: 1) from Sidekiq(a) with arguments: Orchid",
         "Unregistered app.send\nb'[[\"Orchid\"], {}]' (81b)",
     ],
@@ -126,3 +127,12 @@ def test_quotes_and_recordings_keep_the_task_without_its_arguments(line):
     for shown in (redact_example(line), str(HostRedactor().value({"MESSAGE": line}))):
         assert "app.send" in shown
         assert "Orchid" not in shown
+
+
+def test_a_growing_queue_is_critical_if_its_likely_worker_was_down_from_the_start():
+    history = QueueHistory()
+    queue = replace(MAIL, is_guess=True, workers=(replace(DEAD, system="Celery"),))
+    found = [
+        history.findings(STORE, [replace(queue, length=it)], 5_000 * it) for it in range(9, 25)
+    ]
+    assert found[-1][0].severity is CRITICAL
