@@ -60,6 +60,7 @@ from engine.topology.model import SystemMap
 from engine.walk.model import StepResult, Walk, WalkedService
 from engine.walk.read.managers import failed_managers
 from engine.work.collectors import work_collectors
+from engine.work.read.consumers import with_services
 
 CRASH_LOOP_RESTARTS, CRASH_LOOP_AGE_MS = 3, 30_000
 """After this many restarts, a process of this age that follows a crash is in a crash loop."""
@@ -141,7 +142,8 @@ async def inspect_machine(
     ]
 
     def all_collectors(found: Sequence[ServiceTarget]) -> Iterator[Collector]:
-        yield from machine_collectors(found, config, credentials_dir, learned_dir=learned_dir)
+        of_machine = machine_collectors(found, config, credentials_dir, learned_dir=learned_dir)
+        yield from with_services(of_machine, lambda: walked)
         if config.host:
             yield from work_collectors(lambda: walked, lambda: scheduler.report, learned_dir)
 

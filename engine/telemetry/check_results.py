@@ -274,6 +274,11 @@ class CheckResults:
         statuses = (it for _, report in self._reports.values() for it in report.collectors)
         return any(it.service == service and check in it.checks for it in statuses)
 
+    @property
+    def last_work(self) -> list[WorkHealth]:
+        """The background work in each machine's last report, however old that is."""
+        return [it for _, report in self._reports.values() for it in report.work]
+
     def has_replica(self, service: str) -> bool:
         """Check whether ``service`` is the primary of a monitored replica."""
         roles = [it for _, report in self._reports.values() for it in report.roles]

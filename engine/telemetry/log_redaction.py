@@ -189,8 +189,7 @@ def redact_example(text: str) -> str:
     # Hide such colons as NUL, which no rule treats as an assignment. ``printable`` has removed all
     # other NULs.
     text = _COLON_BEFORE_CAUSE.sub("\0", _PHP_CALL.sub(_without_arguments, text))
-    text = mask_credentials(text)
-    text = mask_job_arguments(text)
+    text = mask_credentials(mask_job_arguments(text))
     for pattern, replacement in _RULES:
         text = pattern.sub(replacement, text)
     text = _COLON_BEFORE_PORT.sub("\\1\0", text)

@@ -9,6 +9,7 @@ False positives and false negatives are measured in ``tests/unit/telemetry/test_
 import re
 from collections.abc import Callable
 
+from engine.core.job_arguments import mask_job_arguments
 from engine.core.redaction import redact_output
 from engine.core.secret_forms import mask_credentials, mask_token_formats
 
@@ -61,7 +62,7 @@ _FLAGS = re.compile(r"(?i)\A(?:<[a-z]+>|\*+|\d{1,3}|[a-z]{1,3})\Z")
 
 def redact(text: str) -> str:
     """Return ``text`` with each secret or personal value replaced by a placeholder like ``<secret>``."""
-    text = mask_token_formats(text[:MAX_CHARACTERS])
+    text = mask_token_formats(mask_job_arguments(text[:MAX_CHARACTERS]))
     if "://" in text:
         text = _URL_PASSWORD.sub(r"\g<head>:<secret>@", text)
     lower = text.lower()

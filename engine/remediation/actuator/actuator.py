@@ -126,6 +126,15 @@ class PlanGuard(Protocol):
 
 
 @runtime_checkable
+class UnattendedGuard(Protocol):
+    """An executor with a last check for the actions that no person has approved."""
+
+    async def unattended_objection(self, action: Repair) -> str:
+        """Return why ``action`` must not run unattended now, or an empty string."""
+        ...
+
+
+@runtime_checkable
 class ResumingExecutor(Protocol):
     """An executor that continues an interrupted action when it is asked for the outcome."""
 
@@ -400,7 +409,7 @@ class Actuator:
         if (skipped := self._skipped_undo(key, order)) is not None:
             self._journal.intend(key, order, self._clock.unix_ms(), self._clock.monotonic_ns())
             return await self._finish(key, skipped)
-        refusal = await self._prepare(action, order)
+        refusal = await self._prepare(action, order) or await self._unattended(action, order)
         # Checked after the snapshot, because a freeze may have arrived meanwhile.
         conditions = self._conditions(order)
         objection = self._objection_now(order, conditions) or self._unbound(action)
@@ -430,6 +439,17 @@ class Actuator:
         if any(acted):
             return ExecutorReport(OutcomeKind.DONE)
         return ExecutorReport(OutcomeKind.NOT_DONE, None, NOTHING_TO_UNDO)
+
+    async def _unattended(self, action: Repair, order: ActionRequest) -> str:
+        """Return why the executor refuses an action that no person has approved, or an empty string."""
+        now = self._conditions(order)
+        is_approved = order.certificate.body.approval != NO_DIGEST or now.by_operator
+        if is_approved or self._objection_now(order, now):
+            return ""
+        guard = self._executor
+        return (
+            await guard.unattended_objection(action) if isinstance(guard, UnattendedGuard) else ""
+        )
 
     async def _prepare(self, action: Repair, order: ActionRequest) -> str:
         """Save evidence before an action. Return why the executor refuses the plan, or an empty string."""

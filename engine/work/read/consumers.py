@@ -42,7 +42,6 @@ MAX_WRAPPERS = 4
 """The processes of a service among which its worker is searched, as behind a shell."""
 LOG_PAUSE_MS, LOG_SPAN_MS = 10_000, 3_600_000
 """Each reading of a log may cost a program's start."""
-_SERVER_ADDRESS = re.compile(r"[ (\[]([\da-f.:]+)\]?:\d+\)?$")
 _WORKER_WORDS = ("worker", "consumer")
 
 
@@ -247,7 +246,7 @@ class ConsumerReader:
         return replace(
             worker,
             wait=wait.clause if wait and wait.service != self._broker else "",
-            address="".join(_SERVER_ADDRESS.findall(wait.clause)[:1]) if wait else "",
+            address=wait.address if wait else "",
             is_suspended=any(it.state == "T" for it in stats),
             waits_for_store=awaited is not None and awaited.kind != "http",
             is_polling=is_alone and "poll" in proc_text(stats[0].pid, "wchan"),
