@@ -84,6 +84,8 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     """Whether a test has reproduced the failure, so that it is no side effect of another finding."""
     opens_after_ms: int = 0
     """How long a critical finding must last before it opens an incident by itself."""
+    is_forecast: bool = False
+    """Whether a finding only predicts a failure, and so is no symptom of any other problem."""
 
 
 class CheckedObject(msgspec.Struct, frozen=True, omit_defaults=True):

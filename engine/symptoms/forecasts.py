@@ -11,6 +11,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.symptoms.finding_anomalies import signal_of
 from engine.telemetry.sliding_window import SlidingWindow
 
 HORIZON_MS = 600_000
@@ -43,6 +44,19 @@ def forecasts(window: SlidingWindow, now_ms: int) -> tuple[LimitForecast, ...]:
 def has_leak_finding(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether a direct check predicts that a leak in ``service`` will soon reach a limit."""
     return any(it.leaking_service == service for it in window.checks.critical(now_ms))
+
+
+def without_other_forecasts(
+    anomalies: list[Anomaly], subject: str, window: SlidingWindow, now_ms: int
+) -> list[Anomaly]:
+    """Give each forecast of a check its own incident. Limits that approach together share no cause."""
+    found = [(it, signal_of(it, window.manifest)) for it in window.checks.critical(now_ms)]
+    ahead = {signal for it, signal in found if it.check.is_forecast}
+    ahead -= {signal for it, signal in found if not it.check.is_forecast}
+    own = [it for it in anomalies if it.signal.service == subject]
+    if any(it.signal in ahead for it in own):
+        return own
+    return [it for it in anomalies if it.signal not in ahead] or anomalies
 
 
 def _is_left_to_check(foreseen: ExhaustionForecast, window: SlidingWindow, now_ms: int) -> bool:

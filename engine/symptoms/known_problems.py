@@ -33,6 +33,8 @@ def known_targets(config: KnownProblemsConfig, window: SlidingWindow, now_ms: in
     if not config.findings or now_ms - connected_ms > FIRST_START_MS:
         return
     for it in window.checks.current(now_ms):
+        if it.is_critical and it.check.is_forecast:
+            continue  # Its outage is still to come.
         # A site has a finding only if it has worked, and an access log shows only new requests.
         is_outage = it.is_traffic or (it.is_critical and it.recorded.object.kind == "site")
         if not is_outage and (it.recorded.preexisting or it.onset_ms < connected_ms):

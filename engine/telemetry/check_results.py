@@ -99,7 +99,7 @@ class TrackedFinding(NamedTuple):
     @property
     def leaking_service(self) -> ServiceName:
         """The service whose restart puts off a forecast failure: the only affected client, or else its own."""
-        is_leak = self.check.fault is FaultKind.LEAK and self.check.restart_helps
+        is_leak = self.check.is_forecast and self.check.restart_helps
         return next(iter(self.affected), self.service) if is_leak else ServiceName("")
 
     @property

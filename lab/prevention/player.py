@@ -17,6 +17,8 @@ import aiohttp
 import msgspec
 import tomlkit
 
+from engine.stream.state import TimelineEntry
+from engine.stream.wire import LaneEvent
 from lab.prevention.deployment import certificates, setup_script
 from lab.prevention.scenarios import Scenario, load_trends
 from lab.prevention.scoring import REFUSED, Run
@@ -47,6 +49,12 @@ class UnattendedProduct(Product):
 
     async def _approve(self) -> None:
         return
+
+    def _on_entry(self, event: LaneEvent, entry: TimelineEntry) -> None:
+        # A cleanup's service only selects the machine, so the plan's first step is the target.
+        if entry.kind == "proposed":
+            entry = msgspec.structs.replace(entry, about=(entry.text.partition(";")[0],))
+        super()._on_entry(event, entry)
 
     async def _connect(self) -> None:
         await super()._connect()

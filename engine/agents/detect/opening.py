@@ -136,6 +136,9 @@ class IncidentOpener:
         if subject is not None:
             anomalies = _without_other_sites(anomalies, subject)
             anomalies = related_to_subject(anomalies, subject, self._window)
+            anomalies = forecasts.without_other_forecasts(
+                anomalies, subject, self._window, now.unix_ms
+            )
             subject = self._valid_subject(subject, taken)
         if subject is None or subject in taken:
             self._uneasy_since = None

@@ -251,7 +251,10 @@ class IncidentFindings:
                 for it in self._window.checks.critical(now_ms)
                 if signal_of(it, manifest) in loud and (it.digest in recorded or not recorded)
             )
-        if any(it.check.id in JOB_CHECK_IDS and not it.service for it in opened_by):
+        if any(
+            (it.check.id in JOB_CHECK_IDS or it.check.is_forecast) and not it.service
+            for it in opened_by
+        ):
             opened_by = self._with_later_problems(opened_by, loud, now_ms)
         onset_ms = known.onset_ms if known is not None else self._onset_ms(incident, now_ms)
         outage = Outage(frozenset(services), min(onset_ms, now_ms), opened_by)
@@ -266,7 +269,7 @@ class IncidentFindings:
     def _with_later_problems(
         self, first: frozenset[TrackedFinding], signals: Collection[SignalId], now_ms: int
     ) -> frozenset[TrackedFinding]:
-        """Add a machine's later findings to the incident of its jobs.
+        """Add a machine's later findings to the incident of its jobs or of a forecast.
 
         The ledger allows one incident for each machine, and a daily job keeps it open for days.
         """
@@ -376,6 +379,8 @@ class IncidentFindings:
         signal, cause = signal_of(finding, manifest), self.cause_of(incident)
         if finding.digest in (*self._recorded(incident), *(it.digest for it in outage.opened_by)):
             return True
+        if finding.leaking_service:
+            return finding.leaking_service in (incident.subject, *causes_of(incident))
         if finding.check.id == OVERLOADED_HOST:
             is_cause = cause is not None and cause.finding.digest == finding.digest
             return is_cause and explains(finding, outage, manifest)

@@ -52,6 +52,7 @@ CONNECTION_LEAK = Check(
     role=CheckRole.SYMPTOM,
     fault=FaultKind.LEAK,
     restart_helps=True,
+    is_forecast=True,
 )
 POOL_EXHAUSTED = Check(
     id="pooler.exhausted",

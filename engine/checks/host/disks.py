@@ -51,6 +51,7 @@ FILLING = Check(
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
     fault=FaultKind.USED_UP,
+    is_forecast=True,
 )
 READ_ONLY = Check(
     id="disk.read_only",
@@ -76,6 +77,7 @@ DELETED_LOG = Check(
     role=CheckRole.SYMPTOM,
     fault=FaultKind.LEAK,
     restart_helps=True,
+    is_forecast=True,
 )
 CHECKS = (FULL, FILLING, READ_ONLY)
 """The checks that need only a filesystem's totals."""

@@ -26,6 +26,7 @@ LEAK = Check(
     role=CheckRole.SYMPTOM,
     fault=FaultKind.LEAK,
     restart_helps=True,
+    is_forecast=True,
 )
 CHECKS = (LEAK,)
 HEAP_LIMIT = ExtensionPoint[Callable[[Sequence[str], Mapping[str, str]], int]]("heap_limit")

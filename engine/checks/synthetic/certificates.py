@@ -32,6 +32,7 @@ EXPIRING = Check(
     unit="seconds left",
     role=CheckRole.SYMPTOM,
     fault=FaultKind.REFUSED,
+    is_forecast=True,
 )
 EXPIRED = Check(
     id="certificate.expired",

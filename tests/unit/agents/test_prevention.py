@@ -9,7 +9,7 @@ from engine.checks.registry import CHECKS
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import RestartService, SignalKind
 from engine.telemetry.samples import UsageObservation
-from tests.unit.agents.checked_site import DB, REDIS, WEB, Site
+from tests.unit.agents.checked_site import DB, PROXY, REDIS, WEB, Site
 
 
 def site_with(check, service, affected=()):
@@ -45,3 +45,14 @@ def test_the_agents_own_forecast_also_waits_for_growth_to_level_off(ceiling, ope
             window.add(UsageObservation(site.now_ms, WEB, SignalKind.FILES, share))
         site.run(5, step_s=5)
     assert bool(site.incidents) == opens
+
+
+def test_leaks_that_become_urgent_together_are_all_fixed():
+    site = Site(checks=CHECKS)
+    site.run(40, step_s=4)
+    site.find(DELETED_LOG, PROXY)
+    site.find(LEAK, WEB)
+    site.find(FILLING)
+    site.run(25)
+    assert len(site.incidents) == 3
+    assert {it.service for it in site.actions} == {PROXY, WEB}
