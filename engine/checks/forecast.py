@@ -4,6 +4,7 @@ Until growth stops, nothing distinguishes a leak from a pool that fills. A forec
 critical as late as a fix or a person can afford, and a short trend is not extrapolated far.
 """
 
+from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -17,6 +18,8 @@ URGENT_SHARE = 0.75
 RELIEF_SHARE = 0.05
 """A forecast ends at once when this share of the limit is freed."""
 MAX_HOLD_MS = HOUR_MS
+MAX_PLATEAU_SHARE = 0.9
+"""Growth that has stopped by itself before, as that of a backup does, is excused up to this share."""
 CONDITION = (
     "A [forecast](prevention.md#forecasts) that steady growth will reach the limit is a warning "
     "up to 7 days ahead, and critical from 5 minutes to 4 hours ahead."
@@ -73,6 +76,10 @@ class Forecaster:
         """Start without history. A resource that ``warms_up`` needs whole windows instead of halves."""
         self._trends = {it: Trend(it.window_ms, it.window_ms * warms_up) for it in horizons}
         self._last: _Confirmed | None = None
+        self._recent = {it: deque[tuple[int, int]](maxlen=3) for it in horizons}
+        """The times and the usages of a few readings from the newest part of each window."""
+        self._first: tuple[int, int] | None = None
+        self._plateau = 0.0
 
     @property
     def growth_per_s(self) -> float:
@@ -85,16 +92,32 @@ class Forecaster:
         ``others`` is the part of a shared limit that others use. Its growth is not extrapolated.
         """
         free, found = max(0, limit - used - others), list[_Confirmed]()
+        first = self._first = self._first or (used, others)
+        is_excused = used <= self._plateau * limit or others - first[1] > max(0, used - first[0])
         for horizon, trend in self._trends.items():
             trend.add(now_ms, -used)
+            is_growing = self._still_grows(horizon, now_ms, used)
             if limit > 0 and (forecast := _judge(horizon, trend, free, limit)):
+                if is_excused or not is_growing:
+                    forecast = forecast._replace(severity=FindingSeverity.WARNING)
                 hold_ms = min(MAX_HOLD_MS, max(MINUTE_MS, horizon.window_ms // 4))
                 found.append(_Confirmed(forecast, free, now_ms, hold_ms))
         # A forecast outlasts a pause in the growth, so that it does not flap.
         if (last := self._last) and 0 <= now_ms - last.at_ms < last.hold_ms:
             found += [last] * (free - last.free < RELIEF_SHARE * limit)
         self._last = max(found, key=lambda it: it.forecast.severity, default=None)
+        is_over = self._last is None or not self._last.forecast.is_critical
+        if last and last.forecast.is_critical and is_over and free <= last.free and limit > 0:
+            self._plateau = min(MAX_PLATEAU_SHARE, used / limit + RELIEF_SHARE / 2)
         return self._last.forecast if self._last else None
+
+    def _still_grows(self, horizon: Horizon, now_ms: int, used: int) -> bool:
+        """Record a reading, and check that the window's growth has not just ended."""
+        recent = self._recent[horizon]
+        if not recent or abs(now_ms - recent[-1][0]) >= horizon.window_ms // 20:
+            recent.append((now_ms, used))
+        at_ms, before = recent[0]
+        return 4 * (used - before) > self._trends[horizon].loss_per_ms() * (now_ms - at_ms)
 
 
 def _judge(horizon: Horizon, trend: Trend, free: int, limit: int) -> Forecast | None:

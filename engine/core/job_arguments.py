@@ -2,18 +2,24 @@
 
 import re
 
+_UNTIL_ERROR = r".*?(?:(?<=[\])}\"])(?=,? (?:err|error|exception)[=:])|$)()"
+"""The rest of a line, without an error that follows the arguments."""
 _RULES = tuple(
     (hints, re.compile(pattern, re.MULTILINE))
     for hints, pattern in (
         # RQ: ``mail: app.send('a') (ID)``
-        ((") (",), r"(: \w{1,100}\.[\w.]{1,200}\().{1,2000}(\) \([\w-]{1,64}\))"),
+        ((") (",), r"(: \w{1,100}\.[\w.]{1,200}\().{1,2000}(\) \([^()\s]{1,200}\))"),
+        (
+            (") (",),
+            r"(\b\d\d:\d\d:\d\d [\w:-]{1,100}: \w{1,100}\().{1,2000}(\) \([^()\s]{1,200}\)$)",
+        ),
         ((" job in ",), r"(Successfully completed [\w.]{1,200}\().{1,2000}(\) job in )"),
         # Sidekiq's JSON, and the requests and messages of Celery
         (
             ("args",),
-            r"""(\b(?:kw)?args(?:repr)?\\?["']? ?(?::|=>?) ?)\\?["']?[\[({].*()""",
+            r"""(\b(?:kw)?args(?:repr)?\\?["']? ?(?::|=>?) ?)\\?["']?[\[({]""" + _UNTIL_ERROR,
         ),
-        (("with arg",), r"(\bwith (?:arguments:|args\b:?) ).+()"),
+        (("with arg",), r"(\bwith (?:arguments:|args\b:?) )." + _UNTIL_ERROR),
         # A call after a word such as "task"
         (
             ("ask", "ob ", "ob:", "essage ", "ctor "),

@@ -69,16 +69,25 @@ def score(scenario: Scenario, run: Run, control: Run) -> Score:
     pages = [it.at for it in run.pages if re.search(scenario.pattern, it.headline)]
     actions = [it.at for it in run.actions if re.search(scenario.pattern, it.service)]
     failures = [it for it in run.failures if it.journey == scenario.name]
+    # A later action has only restarted what had already died.
+    due = [
+        it.started_at - control.started_at for it in control.failures if it.journey == scenario.name
+    ]
+    is_late = bool(actions and due) and min(actions) - run.started_at >= min(due)
     own = [
         it.started_at
         for it in failures
-        if it.result != REFUSED or all(abs(it.started_at - at) > INTERRUPTION_S for at in actions)
+        if is_late
+        or it.result != REFUSED
+        or all(abs(it.started_at - at) > INTERRUPTION_S for at in actions)
     ]
     lead_s = min(own) - min(pages) if own and pages else None
     if scenario.is_harmless == any(it.journey == scenario.name for it in control.failures):
         outcome = Outcome.UNPROVEN
     elif scenario.is_harmless:
         outcome = Outcome.FALSE_ALARM if pages or actions else Outcome.QUIET
+    elif scenario.name in run.lost_data:
+        outcome = Outcome.MISSED
     elif not own:
         outcome = Outcome.PREVENTED if actions else Outcome.UNPROVEN
     else:

@@ -11,6 +11,7 @@ from engine.agents.fixes.refusals import turns_clients_away
 from engine.agents.fixes.remedy import IncidentView
 from engine.changes.undo_risks import REFUSED_REQUESTS
 from engine.checks.sites.walk_causes import WALK_CAUSES
+from engine.consensus.cluster.action_guards import stops_process
 from engine.consensus.cluster.approval_reasons import (
     BLAMED_BY_ELIMINATION,
     FAULT_RETURNED,
@@ -24,6 +25,7 @@ from engine.core.types import (
     CitationKind,
     FaultKind,
     Hypothesis,
+    OutcomeKind,
     Policy,
     RemediationPlan,
     RestartReplica,
@@ -122,6 +124,18 @@ def _running_doubt(
     return None
 
 
+def _was_refused_for_worker(plan: RemediationPlan, view: IncidentView) -> bool:
+    """Check whether the actuator has refused to stop one of the plan's workers, as it does for a held job."""
+    consumers = {name for it in view.window.checks.last_work for name in it.consumers}
+    workers = {it.service for it in plan.actions if stops_process(it)} & consumers
+    return any(
+        action.service in workers and it.outcomes.get(step) is OutcomeKind.NOT_DONE
+        for it in view.incident.attempts
+        if it.certificate is not None
+        for step, action in enumerate(it.certificate.plan.actions)
+    )
+
+
 def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> RemediationPlan | None:
     """Return ``plan`` with this agent's reasons for an approval, or None if it must not be proposed."""
     machine, window = view.machine, view.window
@@ -147,7 +161,7 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
     # Drills inject the same fault into the demo shop again and again.
     if not (only_revives or window.is_rehearsal) and relapsed_incidents(machine, view.incident):
         reasons.add(FAULT_RETURNED)
-    if interrupted_jobs(plan, window):
+    if interrupted_jobs(plan, window) or _was_refused_for_worker(plan, view):
         reasons.add(HOLDS_JOB)
     if _rests_on_page_comparison(plan, window, view.now_ms):
         reasons.add(UNUSUAL_PAGE_ONLY)

@@ -146,6 +146,8 @@ def parse_task_log(lines: Iterable[tuple[int, str]], started_ms: int, now_ms: in
             if found[5]:  # RQ runs one job at a time, and repeats a job only if it has retries.
                 received.clear()
                 deliveries.clear()
+            if job in received and job not in lost and at_ms - received[job][1] > 3 * POISON_MS:
+                del deliveries[job]  # A delayed job returns after each deployment.
             received[job] = (name, at_ms)
             deliveries[job] += 1
             lost.discard(job)

@@ -14,6 +14,7 @@ from engine.checks.datastores.consumers import (
     MAX_JOBS,
     MIN_DELIVERIES,
     POISON_MS,
+    SIDEKIQ,
     UNNAMED,
     Consumer,
     PoisonTask,
@@ -36,6 +37,8 @@ FORGET_PAUSE_MS = 8 * 86_400_000
 """Long enough to remember a weekly job."""
 BLOCKED_MS = 180_000
 """A job that does nothing but wait for this long is no longer taken for a slow one."""
+HUNG_MS, ENDLESS_MS = 900_000, 3_600_000
+"""A job may hold up a growing queue for this long without any activity, and with some."""
 NEXT_JOB_MS = 15_000
 """Time for a worker to take a job after its start or its last job, and for the broker to show that."""
 BACKLOG_JOBS = 1_000
@@ -82,7 +85,8 @@ BUSY_CONSUMER = Check(
     title="A worker is busy and takes no further jobs from its queue",
     why="A long job or an endless loop delays all other background work.",
     condition="The worker of a stalled queue holds a job, uses 5 % of a CPU core, or reads and "
-    "writes 50 kB a second. The finding is at most a warning.",
+    "writes 50 kB a second. The finding is a warning. It is critical if a known job does nothing "
+    "for 15 minutes, or holds up a growing queue for an hour.",
     unit="jobs",
     permission=_PERMISSION,
     fault=FaultKind.BACKLOG,
@@ -251,7 +255,7 @@ class _Progress:
     returned: set[TakenJob] = field(default_factory=set[TakenJob])
 
     def _note_jobs(self, queue: QueueReading, now_ms: int) -> None:
-        if queue.held:
+        if queue.held and queue.consumers:
             self.busy_ms = now_ms
         else:
             self.idle_ms = now_ms
@@ -311,7 +315,8 @@ class _Progress:
             self.growing_since = (now_ms, queue.length)
         self.last = queue
         if (severity := self.stall_severity(now_ms)) is not None:
-            has_reason = bool(queue.held or queue.pause or queue.is_abandoned)
+            is_batch = queue.unacknowledged > 1 and not any(it.wait for it in queue.workers)
+            has_reason = bool((queue.held and not is_batch) or queue.pause or queue.is_abandoned)
             self.is_unusual |= has_reason or severity is FindingSeverity.CRITICAL
 
     def first_severity(self, now_ms: int) -> FindingSeverity | None:
@@ -390,8 +395,11 @@ def _health(
     own = (
         it
         for it in findings
-        if f"{_subject(store, queue)} " in it.summary
-        or (it.check == POISON.id and it.service in queue.consumers)
+        if (it.object == CheckedObject("queue", queue.name) and it.value == queue.length)
+        or (
+            it.check == POISON.id
+            and (it.service in queue.consumers or it.object.name == queue.name)
+        )
     )
     state, detail = Availability.UP, f"working on {listed(queue.held)}" if queue.held else ""
     if (found := next(own, None)) and found.severity > FindingSeverity.INFO:
@@ -404,6 +412,12 @@ def _health(
         )
     elif queue.length and not (queue.consumers or progress.was_consumed):
         state, detail = Availability.UNKNOWN, "no consumer is known"
+    # Sidekiq reports its jobs only with a heartbeat, so it may have taken one since.
+    is_stale = (
+        queue.system == SIDEKIQ
+        and not queue.is_abandoned
+        and now_ms - progress.moved_ms < NEXT_JOB_MS
+    )
     return WorkHealth(
         f"{queue.name} ({queue.system})",
         WorkKind.QUEUE,
@@ -415,7 +429,7 @@ def _health(
         consumers=tuple(filter(None, queue.consumers)),
         producers=queue.producers,
         schedulers=queue.schedulers,
-        jobs=queue.held,
+        jobs=None if is_stale and not queue.held else queue.held,
         read_ms=now_ms,
         idle_ms=progress.idle_ms,
     )
@@ -443,7 +457,7 @@ def _cause(progress: _Progress, now_ms: int, *, once: bool) -> _Cause:
         return _Cause(STUCK_CONSUMER, f"It has no consumer: its {likely}worker {_absences(queue)}.")
     if names := [it.name for it in queue.workers if it.is_suspended]:
         return _Cause(STUCK_CONSUMER, f"A stop signal has suspended {listed(names)}.")
-    if queue.held:
+    if queue.held and queue.consumers:  # A dead worker leaves its reservations behind.
         return _job_cause(progress, listed(queue.held), now_ms)
     if queue.pause:
         return _Cause(PAUSED, queue.pause)
@@ -455,6 +469,9 @@ def _cause(progress: _Progress, now_ms: int, *, once: bool) -> _Cause:
 
 def _job_cause(progress: _Progress, jobs: str, now_ms: int) -> _Cause:
     queue, limit = progress.last, FindingSeverity.WARNING
+    is_hung = now_ms - max(progress.active_ms, progress.moved_ms) >= HUNG_MS and bool(queue.workers)
+    if is_hung or now_ms - progress.moved_ms >= ENDLESS_MS:
+        limit = FindingSeverity.CRITICAL
     if blocked := next((it for it in queue.workers if it.wait), None):
         if now_ms - progress.active_ms >= BLOCKED_MS and not blocked.waits_for_store:
             limit = FindingSeverity.CRITICAL
@@ -522,9 +539,13 @@ def _poisoned(store: Store, progress: _Progress, now_ms: int, *, once: bool) -> 
     source = "" if worker.poison else f" from the {_subject(store, queue)}"
     verb = "was redelivered to" if task.is_redelivered else "has crashed"
     summary = f"{name}{source} {verb} {worker.name or 'its consumer'} {task.times:,} times without finishing."
+    # A consumer may put a single message back on purpose, to retry it later.
+    is_retry = task.name == UNNAMED and queue.length <= 1 and not worker.absence
     finding = store.finding(
         POISON,
-        FindingSeverity.CRITICAL if task.is_redelivered else FindingSeverity.WARNING,
+        FindingSeverity.CRITICAL
+        if task.is_redelivered and not is_retry
+        else FindingSeverity.WARNING,
         summary + (f" Its process ended with {task.exit}." if task.exit else ""),
         about=CheckedObject("task", queue.name if task.name == UNNAMED else task.name),
         command=worker.log_command or queue.command,

@@ -180,3 +180,23 @@ def test_only_idle_connections_count_as_a_leak_of_their_client():
 
     assert critical_in_redis(fields) == ["datastore.connection_leak"]
     assert critical_in_redis(fields, is_active=True) == ["datastore.connections"]
+
+
+def is_ever_critical(forecaster, usages, start_ms=0, others=lambda _: 0):
+    found = [
+        forecaster.step(start_ms + 10_000 * at, it, 10_000, others(at))
+        for at, it in enumerate(usages)
+    ]
+    return any(it and it.is_critical for it in found)
+
+
+def test_growth_that_has_stopped_before_is_critical_only_beyond_that_level():
+    forecaster, backup = Forecaster(), [*range(6_000, 8_200, 100), *[8_200] * 60, *[6_000] * 60]
+    assert is_ever_critical(forecaster, backup)
+    assert not is_ever_critical(forecaster, backup, 10**8)
+    assert is_ever_critical(forecaster, range(6_000, 8_800, 100), 2 * 10**8)
+
+
+def test_a_service_is_not_restarted_because_another_has_filled_the_host():
+    usages = range(1_100, 1_300, 2)
+    assert not is_ever_critical(Forecaster(), usages, others=lambda at: 8_690 * (at > 90))

@@ -39,10 +39,11 @@ def stall(history, worker, seconds, start_s=100):
     [
         (IDLE, 60, CRITICAL, "holds no job"),
         (DEAD, 60, CRITICAL, "exit 0"),
-        (BUSY, 7_200, WARNING, "app.export"),
+        (BUSY, 800, WARNING, "app.export"),
+        (BUSY, 950, CRITICAL, "app.export"),
         (BLOCKED, 150, WARNING, "from api"),
         (BLOCKED, 200, CRITICAL, "from api"),
-        (replace(BLOCKED, waits_for_store=True), 900, WARNING, "from api"),
+        (replace(BLOCKED, waits_for_store=True), 800, WARNING, "from api"),
     ],
 )
 def test_a_stall_has_its_cause_and_a_long_job_does_not_page(worker, seconds, severity, words):
@@ -136,3 +137,24 @@ def test_a_growing_queue_is_critical_if_its_likely_worker_was_down_from_the_star
         history.findings(STORE, [replace(queue, length=it)], 5_000 * it) for it in range(9, 25)
     ]
     assert found[-1][0].severity is CRITICAL
+
+
+def test_the_leftover_job_of_a_dead_remote_worker_is_no_excuse():
+    history = QueueHistory()
+    history.findings(STORE, [MAIL], 0)
+    for it in range(5, 70, 5):
+        left = replace(MAIL, length=it, consumers=(), jobs=("app.export",))
+        found = history.findings(STORE, [left], 1_000 * it)
+    assert (found[0].check, found[0].severity) == ("queue.unconsumed", CRITICAL)
+
+
+@pytest.mark.parametrize(
+    ("line", "kept"),
+    [
+        ("query failed args=[Alice] err=connection refused", "connection refused"),
+        ("default: app.send('Alice') (job:42)", "app.send"),
+        ("12:00:01 default: send('Alice') (abc-1)", "send"),
+    ],
+)
+def test_only_the_arguments_are_masked(line, kept):
+    assert ("Alice" in redact_example(line), kept in redact_example(line)) == (False, True)
