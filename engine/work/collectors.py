@@ -11,7 +11,7 @@ from engine.checks.model import CheckReport, CheckRole, CollectorStatus, Finding
 from engine.checks.registry import CHECKS
 from engine.checks.work import JOB_CHECKS, WORKER_STALLED
 from engine.host.readings import NotRecordedError
-from engine.topology.health import WorkHealth, WorkKind
+from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.topology.model import SystemMap
 from engine.walk.model import WalkedService
 from engine.work.jobs import JobMemory, judge_job
@@ -145,9 +145,21 @@ class WorkerCollector(Collector):
                 for it in found
                 if it.severity is worst
             ),
-            work=tuple(it.health for it in verdicts),
+            work=tuple(map(self._health, verdicts)),
             empty_reason="" if is_seen else "no regular log lines" if workers else "none found",
         )
+
+    def _health(self, verdict: WorkerVerdict) -> WorkHealth:
+        """Return a worker's state. Its queues show more than a log without a problem does."""
+        own = verdict.health
+        queues = [it for it in self._report.work if it.consumers == (own.service,)]
+        if verdict.finding or not queues:
+            return own
+        if failing := next((it for it in queues if it.state is Availability.DOWN), None):
+            return replace(own, state=Availability.UNKNOWN, detail=f"see the queue {failing.name}")
+        if not verdict.memory.progress_ms and all(it.state is Availability.UP for it in queues):
+            return replace(own, state=Availability.UP, detail="its queues are not stalled")
+        return own
 
     def _due(self, context: CheckContext) -> list[str]:
         def is_due(name: str) -> bool:

@@ -305,7 +305,11 @@ def _state(
         return state, f"running for {duration(max(0, now_ms - running.started_ms))}"
     if job.remark or not ended:
         return Availability.UNKNOWN, job.remark or "no run is on record"
-    written = (it.last for it in memory.outputs.values() if it.run_ms == ended[-1].started_ms)
+    written = (
+        it.last
+        for it in memory.outputs.values()
+        if it.is_regular and it.run_ms == ended[-1].started_ms
+    )
     if is_good and (file := next(written, None)):
         return state, f"wrote {size(file.size)} to {file.path}"
     if is_good:

@@ -79,7 +79,10 @@ def with_files(
             series = replace(series, run_ms=run.started_ms, streak=streak)
             # The last part of a split archive has any size.
             found[key] = replace(series, last=file) if is_same_run else _with_size(series, file)
-        elif series and now_ms - file.at_ms > START_GRACE_MS:
+        elif series and (
+            now_ms - file.at_ms > START_GRACE_MS
+            or file.at_ms + SLACK_MS < run.started_ms + job.period_ms
+        ):
             # No start was logged, so a person has run the job, or the file is another program's.
             found[key] = replace(_with_size(series, file), streak=0, small=0, run_ms=0)
     return dict(sorted(found.items(), key=lambda it: -it[1].last.at_ms)[:MAX_SERIES])

@@ -24,6 +24,8 @@ _LOCK = re.compile(r"(?i)(?:[./_-](?:lock|lck)(?:file|dir|\.d)?|\.pid|\.running)
 _REMOVAL = re.compile(
     r"(?i)\b(?:rm|rmdir|unlink\w*|remove)\b[^;&\n]{0,200}(?:lo?ck|pid|running)|(?:lock|pid)\w{0,20}\.unlink"
 )
+_DATABASE = re.compile(r"(?!.*(?:backup|dump)).*/[^/\d]*\.(?:db|sqlite3?)(?:-\w+)?")
+"""Most jobs only read such a file, while an application writes it."""
 _KERNEL_LOCK = re.compile(r"(?i)flock|lockf\b|fcntl|filelock")
 _SYSTEM = re.compile(r"/(?:dev|proc|sys|etc|usr|s?bin|lib\w*)(?:/|$)")
 _WRAPPER = re.compile(
@@ -48,7 +50,12 @@ class Mentions(NamedTuple):
         parts = re.findall(r"[a-z]{2,}", posixpath.basename(path).lower())
         # A compressor adds its own suffix.
         own = [it for it in parts if it not in ("gz", "xz", "bz", "zst", "gpg")]
-        is_data = not (_LOG.search(path) or _LOCK.search(path) or path in self.logs)
+        is_data = not (
+            _LOG.search(path)
+            or _LOCK.search(path)
+            or path in self.logs
+            or _DATABASE.fullmatch(path)
+        )
         patterns = (it for it in self.paths if 0 < it.count("*") <= 4 and not it.endswith("*"))
         is_named = self.words.issuperset(own) or any(fnmatchcase(path, it) for it in patterns)
         return is_data and bool(own) and is_named and own[-1] not in ("tmp", "part")

@@ -458,7 +458,7 @@ def _cause(progress: _Progress, now_ms: int, *, once: bool) -> _Cause:
     if names := [it.name for it in queue.workers if it.is_suspended]:
         return _Cause(STUCK_CONSUMER, f"A stop signal has suspended {listed(names)}.")
     if queue.held and queue.consumers:  # A dead worker leaves its reservations behind.
-        return _job_cause(progress, listed(queue.held), now_ms)
+        return _job_cause(progress, listed(queue.held), now_ms, once=once)
     if queue.pause:
         return _Cause(PAUSED, queue.pause)
     starts = [it.started_ms for it in queue.workers if once]
@@ -467,12 +467,14 @@ def _cause(progress: _Progress, now_ms: int, *, once: bool) -> _Cause:
     return _idle_cause(queue)
 
 
-def _job_cause(progress: _Progress, jobs: str, now_ms: int) -> _Cause:
+def _job_cause(progress: _Progress, jobs: str, now_ms: int, *, once: bool) -> _Cause:
     queue, limit = progress.last, FindingSeverity.WARNING
     is_hung = now_ms - max(progress.active_ms, progress.moved_ms) >= HUNG_MS and bool(queue.workers)
     if is_hung or now_ms - progress.moved_ms >= ENDLESS_MS:
         limit = FindingSeverity.CRITICAL
-    if blocked := next((it for it in queue.workers if it.wait), None):
+    # A job that makes many short calls is often seen in one of them.
+    is_still = once or now_ms - progress.active_ms >= NEXT_JOB_MS
+    if blocked := next((it for it in queue.workers if it.wait and is_still), None):
         if now_ms - progress.active_ms >= BLOCKED_MS and not blocked.waits_for_store:
             limit = FindingSeverity.CRITICAL
         return _Cause(BLOCKED_CONSUMER, f"The worker runs {jobs} and {blocked.wait}.", limit)

@@ -72,7 +72,9 @@ class JobReader:
         due = list[tuple[JobDefinition, _KnownJob, JobFiles]]()
         for it in jobs:
             known = self._known[it.job.name]
-            limit_ms = PROBLEM_REFRESH_MS if it.job.name in failing else REFRESH_MS
+            # A reading between two runs shows which files another program writes.
+            usual_ms = min(REFRESH_MS, it.job.period_ms // 3 or REFRESH_MS)
+            limit_ms = PROBLEM_REFRESH_MS if it.job.name in failing else usual_ms
             if it != known.definition or not 0 <= now_ms - known.read_ms < limit_ms:
                 known.definition, known.read_ms = it, now_ms
                 unread = replace(it.job, remark="not checked: its files cannot be read")

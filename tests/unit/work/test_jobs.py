@@ -211,3 +211,11 @@ def test_another_command_does_not_inherit_the_outputs():
     job.files = ()
     assert job.run().finding is not None
     assert job.judge(version=7).finding is None
+
+
+def test_a_file_that_changes_between_runs_proves_no_success():
+    job = Backup(0)
+    for _ in range(4):
+        assert job.run(50_000).health.state is Availability.UNKNOWN
+        job.files += (WrittenFile(job.now + 300_000, 50_000, "/b/db-1.sql.gz"),)
+        job.judge(300_500)
