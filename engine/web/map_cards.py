@@ -77,7 +77,9 @@ def _work(row: WorkRow, now_ms: int) -> str:
     note = " · ".join(filter(None, (row.kind, row.schedule, work_note(row))))
     return (
         f"<div><b>{text(row.label)}</b>{health_badge(row.health, WORK_WORDS[row.health])}</div>"
-        + "".join(f"<p>{it and f'{text(it)} <small>{label}</small>'}</p>" for it, label in figures)
+        + "".join(
+            f"<p>{it and f'<small>{label}</small><br>{text(it)}'}</p>" for it, label in figures
+        )
         + f"<small>{text(note)}</small>"
     )
 

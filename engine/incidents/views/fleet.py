@@ -288,7 +288,8 @@ def _has_completed(status: ServiceStatus) -> bool:
 def _ongoing_operation(name: str, window: SlidingWindow, now_ms: int) -> str:
     """Describe an ongoing restart, deployment or manual stop of a service. Return "" if there is none."""
     view = window.life(name)
-    if view is None or not window.knows_status(name, now_ms) or _is_idle_job(name, window):
+    spec = window.manifest.spec(name)
+    if view is None or not window.knows_status(name, now_ms) or (spec is not None and spec.job):
         return ""
     if view.life.state is ProcessLifecycleState.STOPPED:
         by_upgrade = view.life.by is Who.DEPLOYMENT and view.life.hold
