@@ -51,7 +51,7 @@ def read_wait(target: ServiceTarget, services: Sequence[ServiceTarget]) -> Wait 
     if awaited := awaited_peer(processes):
         peer = awaited[0]
         name = f"{peer.service} ({peer.address})" if peer.service else peer.address
-        return _socket_wait(f"waits for a response from {name}", peer.address)._replace(
+        return _socket_wait(f"waits for a response from {name}", str(peer.address))._replace(
             is_socket=True, service=peer.service
         )
     return _local_wait(workers, is_alone=len(processes) == 1)
