@@ -64,6 +64,7 @@ class ProgramTest(ActiveTest):
 
     SYSTEM_QUERY = "a query with a system tool, such as `systemctl show`", Effect.NONE
     STACK_DUMP = "`py-spy` or `jcmd`, during an incident", Effect.PAUSE
+    BROKER_QUERY = "`erl_call`, to read a RabbitMQ without a management API", Effect.LOG_ENTRY
     ACCOUNT_SETUP = "`rabbitmqctl`, to create the monitoring account", Effect.CHANGE
 
 
@@ -84,6 +85,7 @@ _PROGRAMS = {
         r"docker|getent|ip6?tables(?:-\w+)*|ipset|journalctl|nft|nsenter|rpm|systemctl"
     ),
     ProgramTest.STACK_DUMP: re.compile(r"docker|jcmd|py-spy"),
+    ProgramTest.BROKER_QUERY: re.compile(r"docker|erl_call"),
     ProgramTest.ACCOUNT_SETUP: re.compile(r"docker|rabbitmqctl"),
 }
 _ROUTE_QUERY = re.compile(r"ip (?:-[46] )?route (?:get|show) ")

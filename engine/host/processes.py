@@ -210,3 +210,18 @@ def read_blocks(pid: int, path: str, block_bytes: int, max_blocks: int) -> Itera
                 yield block
             if len(block) < block_bytes:
                 return
+
+
+def confinement_of(pid: int) -> tuple[str, list[str]]:
+    """Return what limits a root process: its mount namespace, capabilities and system call filter."""
+    limits = re.findall(r"^(?:CapBnd|Seccomp):.*$", proc_text(pid, "status"), re.MULTILINE)
+    return proc_link(pid, "ns/mnt"), limits
+
+
+def inner_id(pid: int, kind: str, outer: int) -> int:
+    """Return a ``uid`` or ``gid`` of this machine as the user namespace of a process knows it."""
+    for line in proc_text(pid, f"{kind}_map").splitlines():
+        inside, outside, count = map(int, line.split())
+        if outside <= outer < outside + count:
+            return inside + outer - outside
+    return outer

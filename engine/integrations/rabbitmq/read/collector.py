@@ -1,4 +1,4 @@
-"""The collector for RabbitMQ, which reads the HTTP API of the management plugin."""
+"""The collector for RabbitMQ, which reads the management API or, without that plugin, the node itself."""
 
 import base64
 from functools import partial
@@ -8,8 +8,9 @@ from typing import NamedTuple, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, CollectorResult
+from engine.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
 from engine.checks.datastores.consumers import CELERY, UNNAMED
+from engine.checks.datastores.profile import ServerProcess
 from engine.checks.datastores.queues import MAX_QUEUES, QUEUE_CHECKS, QueueReading
 from engine.checks.datastores.read.access import (
     STORE_ERRORS,
@@ -21,11 +22,16 @@ from engine.checks.datastores.read.access import (
 )
 from engine.checks.datastores.read.base import PacedReading, StoreCollector
 from engine.checks.datastores.read.clients import ClientDirectory
+from engine.checks.datastores.read.processes import find_server
+from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.debounce import Debouncer
-from engine.host.readings import reading
+from engine.host import clock
+from engine.host.processes import name_of
+from engine.host.readings import NotRecordedError, reading
 from engine.integrations.rabbitmq.checks import ALARM
 from engine.integrations.rabbitmq.findings import SETTLE_MS, BrokerNode, alarm_findings
+from engine.integrations.rabbitmq.read.node_query import NodeCommand, node_command
 from engine.work.read.consumers import BrokerCollector, ConsumerReader, QueueWatch
 
 MAX_RESPONSE_BYTES = 4 << 20
@@ -40,6 +46,13 @@ _ACKNOWLEDGEMENTS = f"{_QUEUES},messages_unacknowledged,message_stats.ack,messag
 _CHANNELS = "channels?columns=vhost,connection_details,message_stats.publish"
 SECOND_READING_S = 7.0
 """RabbitMQ updates its statistics every 5 s."""
+RELOCATE_MS = 60_000
+"""How long a node is queried before the collector looks for a management API again."""
+NODE_PACE_S, COSTLY_PACE_S = (10.0, 20.0, 5.0), (20.0, 30.0, 15.0)
+"""The normal, idle and deep intervals of node queries. A pause of 55 s would reset the queues' history."""
+MANY_QUEUES = 50
+DELETED_MS = 900_000
+"""How long the consumers of a deleted queue are remembered."""
 
 ReplyT = TypeVar("ReplyT")
 
@@ -104,6 +117,56 @@ class _Clients(NamedTuple):
     """The queues that have a consumer with automatic acknowledgements."""
 
 
+class _NodeState(msgspec.Struct):
+    node: BrokerNode | None = None
+    queues: list[_Queue] = []
+    consumers: list[_Consumer] = []
+    is_complete: bool = True
+
+
+class _LocalNode:
+    """The source of readings for a broker without a management API. Methods raise ``StoreError``."""
+
+    def __init__(self, access: StoreAccess, command: NodeCommand) -> None:
+        self.access, self._command = access, command
+        self._state, self._is_fresh = _NodeState(), False
+
+    def status(self) -> tuple[BrokerNode, bool]:
+        """Query the node. Return its resources, and whether all of its queues have responded."""
+        self._state, self._is_fresh = self._query(), True
+        if self._state.node is None:
+            raise StoreError("the RabbitMQ application of its node is stopped or does not respond")
+        return self._state.node, self._state.is_complete
+
+    def queues(self) -> list[_Queue]:
+        """Return the queues. The first call after ``status`` needs no further query."""
+        if not self._is_fresh:
+            self.status()
+        self._is_fresh = False
+        # Without a counter, a queue that has a consumer must count as moving.
+        moving = _Deliveries(ack=clock.time_ns())
+        return [
+            replace(it, message_stats=moving) if it.consumers and not it.message_stats else it
+            for it in self._state.queues
+        ]
+
+    def clients(self) -> tuple[list[_Consumer], list[_Publisher]]:
+        """Return the consumers at the last query. The node does not count what a channel publishes."""
+        return self._state.consumers, []
+
+    @reading(
+        "rabbitmq.node_state",
+        key=lambda self: self.access.service,
+        classes=STORE_ERRORS,
+        is_optional=True,
+    )
+    def _query(self) -> _NodeState:
+        try:
+            return msgspec.json.decode(self._command.run(), type=_NodeState)
+        except (msgspec.DecodeError, RecursionError) as error:
+            raise StoreError(f"its node sent an unexpected response ({error})") from None
+
+
 class ManagementApi:
     """A client of the management API. All methods raise ``StoreError``."""
 
@@ -149,6 +212,14 @@ class ManagementApi:
         finally:
             connection.close()
 
+    def queues(self, path: str = _ACKNOWLEDGEMENTS) -> list[_Queue]:
+        """Return the longest queues."""
+        return self.get(path, _QueuePage).items
+
+    def clients(self) -> tuple[list[_Consumer], list[_Publisher]]:
+        """Return the consumers and the channels."""
+        return self.get("consumers", list[_Consumer]), self.get(_CHANNELS, list[_Publisher])
+
     def ping(self) -> None:
         self.get("whoami", msgspec.Raw)
 
@@ -178,6 +249,81 @@ class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
         self._clients = PacedReading(_Clients({}, {}, set()), 60_000, 15_000)
         self._counts: dict[str, int | None] = {}
         self._visibility = PacedReading[None](None, 60_000, 60_000)
+        self._node: _LocalNode | None = None
+        self._located_ms = 0
+        self._rejection: tuple[int, int, StoreError] | None = None
+        """The broker's pid, the time and the error of the last login that its node has rejected."""
+        self._consumed: list[tuple[int, QueueReading]] = []
+        """The queues with known consumers, and when each was last listed."""
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        node, self._node = self._node, None
+        if node and 0 <= context.now_ms - self._located_ms < RELOCATE_MS:
+            server = node.access.server
+            # After a restart, the broker may have another user, cookie or container.
+            if server and name_of(server.pid):
+                return self._collect_from(node, context)
+        try:
+            return super().collect(context)
+        except CheckUnavailableError:
+            try:
+                found = self._locate_node(context)
+            except NotRecordedError:
+                found = None
+            except StoreError as error:
+                raise self._unreadable(error) from None
+            if found is None:
+                raise
+        access = StoreAccess(
+            service=self.store.service,
+            type=self.type,
+            config=self._config,
+            server=found[0],
+            endpoints=(),
+        )
+        self.store, self._located_ms = access.describe(), context.now_ms
+        return self._collect_from(_LocalNode(access, found[1]), context)
+
+    @reading("rabbitmq.node", key=lambda self, _: self.name, classes=STORE_ERRORS, is_optional=True)
+    def _locate_node(self, context: CheckContext, /) -> tuple[ServerProcess, NodeCommand] | None:
+        """Find a node without an API. An address or an account in the settings forbids its login."""
+        config, target = self._config, context.service(self.store.service)
+        if config.address or config.user or config.password_file or config.password_env:
+            return None
+        if target is None or (server := find_server(target, context.services)) is None:
+            return None
+        if self._rejection is not None:
+            pid, at_ms, error = self._rejection
+            if pid == server.pid and 0 <= context.now_ms - at_ms < RETRY_DENIED_MS:
+                raise error.with_traceback(None)
+        return (server, command) if (command := node_command(server)) else None
+
+    def _collect_from(self, node: _LocalNode, context: CheckContext) -> CollectorResult:
+        try:
+            resources, is_complete = node.status()
+            queues = self._watch.result(
+                self.store, context, list, lambda _: self._survey(node, node.access, context)
+            )
+        except StoreError as error:
+            is_first = self._located_ms == context.now_ms
+            if is_first and isinstance(error, LoginRejectedError) and node.access.server:
+                self._rejection = (node.access.server.pid, context.now_ms, error)
+            raise self._unreadable(error) from None
+        self._node = node
+        is_costly = len(queues.work) > MANY_QUEUES or (
+            node.access.server and node.access.server.container
+        )
+        self.interval_s, self.idle_interval_s, self.deep_interval_s = (
+            COSTLY_PACE_S if is_costly else NODE_PACE_S
+        )
+        gap = None if is_complete else StoreError("some queues do not respond")
+        return self._with_alarms(queues, [resources], gap, context)
+
+    def _unreadable(self, error: StoreError) -> CheckUnavailableError:
+        return CheckUnavailableError(
+            f"{self.store.service} has no management API, and {error}",
+            remedy="If the broker works, run `rabbitmq-plugins enable rabbitmq_management`.",
+        )
 
     def open(self, access: StoreAccess, login: Login) -> ManagementApi:
         return ManagementApi(access, login)
@@ -193,11 +339,22 @@ class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
             context,
             # Only a recording of an earlier release needs this shorter listing.
             lambda: (
-                list(map(self._reading, _job_queues(connection, _QUEUES))) if context.once else []
+                list(map(self._reading, _job_queues(connection.queues(_QUEUES))))
+                if context.once
+                else []
             ),
             lambda _: self._survey(connection, access, context),
         )
         self._visibility.get(context, partial(_require_all_queues, connection))
+        return self._with_alarms(queues, nodes, self._visibility.error, context)
+
+    def _with_alarms(
+        self,
+        queues: CollectorResult,
+        nodes: list[BrokerNode],
+        gap: StoreError | None,
+        context: CheckContext,
+    ) -> CollectorResult:
         alarms = alarm_findings(self.store, nodes)
         return replace(
             queues,
@@ -205,9 +362,7 @@ class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
                 *self._alarms.apply(alarms, context.now_ms, once=context.once),
                 *queues.findings,
             ),
-            unavailable=self.unavailable(
-                [it.id for it in QUEUE_CHECKS], self._visibility.error, self.permission
-            ),
+            unavailable=self.unavailable([it.id for it in QUEUE_CHECKS], gap, self.permission),
         )
 
     def _reading(self, queue: _Queue) -> QueueReading:
@@ -235,10 +390,10 @@ class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
         is_optional=True,
     )
     def _survey(
-        self, api: ManagementApi, access: StoreAccess, context: CheckContext, /
+        self, api: ManagementApi | _LocalNode, access: StoreAccess, context: CheckContext, /
     ) -> list[QueueReading]:
         """Return the queues with their workers. As one reading, it keeps their logs out of a recording."""
-        queues = _job_queues(api, _ACKNOWLEDGEMENTS)
+        queues = _job_queues(api.queues())
         if (counts := {it.label: it.consumers for it in queues}) != self._counts:
             self._counts = counts
             self._clients.expire()
@@ -260,7 +415,19 @@ class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
                 is_counted = bool(names) and it.label not in clients.without_acks
                 queue = _with_unacknowledged(queue, it, is_counted=is_counted)
             found.append(queue)
-        return self.workers.with_workers(found)
+        deleted = self._deleted(found, context.now_ms)
+        return self.workers.with_workers([*found, *deleted])[: len(found)]
+
+    def _deleted(self, queues: list[QueueReading], now_ms: int) -> list[QueueReading]:
+        """Return the queues that have recently gone, so that they keep their consumers if they return."""
+        listed = {it.name for it in queues}
+        gone = [
+            (at_ms, replace(it, length=0))
+            for at_ms, it in self._consumed
+            if it.name not in listed and now_ms - at_ms < DELETED_MS
+        ][:MAX_QUEUES]
+        self._consumed = [(now_ms, it) for it in queues if any(it.consumers)] + gone
+        return [it for _, it in gone]
 
 
 def _with_unacknowledged(queue: QueueReading, raw: _Queue, *, is_counted: bool) -> QueueReading:
@@ -276,11 +443,11 @@ def _with_unacknowledged(queue: QueueReading, raw: _Queue, *, is_counted: bool) 
     )
 
 
-def _job_queues(api: ManagementApi, path: str) -> list[_Queue]:
+def _job_queues(queues: list[_Queue]) -> list[_Queue]:
     """List the queues, except streams, which keep what was read, and those of Celery's remote control."""
     return [
         it
-        for it in api.get(path, _QueuePage).items
+        for it in queues
         if not (
             it.type == "stream" or it.name.endswith(".pidbox") or it.name.startswith("celeryev.")
         )
@@ -298,7 +465,9 @@ def _require_all_queues(api: ManagementApi) -> None:
         )
 
 
-def _clients(api: ManagementApi, access: StoreAccess, context: CheckContext) -> _Clients:
+def _clients(
+    api: ManagementApi | _LocalNode, access: StoreAccess, context: CheckContext
+) -> _Clients:
     directory = ClientDirectory(context.services, access.server, AMQP_PORT)
 
     def service_of(channel: object) -> str:
@@ -307,11 +476,12 @@ def _clients(api: ManagementApi, access: StoreAccess, context: CheckContext) -> 
         return ""
 
     found = _Clients({}, {}, set())
-    for it in api.get("consumers", list[_Consumer]):
+    consumers, channels = api.clients()
+    for it in consumers:
         found.consumers.setdefault(it.queue.label, set()).add(service_of(it.channel_details))
         if not it.ack_required:
             found.without_acks.add(it.queue.label)
-    for each in api.get(_CHANNELS, list[_Publisher]):
+    for each in channels:
         if getattr(each.message_stats, "publish", 0):
             found.producers.setdefault(each.vhost, set()).add(service_of(each.connection_details))
     return found
