@@ -354,5 +354,7 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
             for it in self.collectors
             if check in it.checks and it.service in ("", service) and not it.is_omission
         ]
+        if check.startswith("queue."):  # A broker that was never readable has reported no queue.
+            covering = [it for it in covering if it.ran_ms or not it.error]
         needed = (it for it in covering if not it.subject or is_subject(it.subject))
         return bool(covering) and all(it.ran_ms and not it.error for it in needed)

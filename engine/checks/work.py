@@ -51,15 +51,28 @@ WORKER_STALLED = Check(
     title="A worker makes no progress",
     why="Background work is not done, although the worker's process is running.",
     condition="The finding is critical if a regular log line is missing for 45 s and four times its "
-    "usual gap, and the worker is blocked, logs errors instead, or has been silent since its server "
+    "usual gap, and the worker waits for a monitored service, logs errors instead, or has been silent since its server "
     "restarted. A new kind of pause in a steady rhythm is a warning.",
     unit="seconds",
     permission="root",
     role=CheckRole.SYMPTOM,
     fault=FaultKind.FAILED,
 )
+WORKER_BLOCKED = Check(
+    id="worker.blocked",
+    title="A worker is blocked",
+    why=WORKER_STALLED.why,
+    condition="The finding is critical if a worker is as silent as for `worker.stalled`, and does "
+    "nothing but wait for a lock, a pipe, a disk or an external server.",
+    unit="seconds",
+    permission="root",
+    fault=FaultKind.HANG,
+    restart_helps=True,
+    follows=("disk.full", "rabbitmq.alarm"),
+)
+WORKER_CHECKS = (WORKER_STALLED, WORKER_BLOCKED)
 JOB_CHECKS = (JOB_MISSED, JOB_FAILED, JOB_UNFINISHED, JOB_OUTPUT)
-CHECKS = (*JOB_CHECKS, WORKER_STALLED)
+CHECKS = (*JOB_CHECKS, *WORKER_CHECKS)
 JOB_CHECK_IDS = frozenset(it.id for it in JOB_CHECKS)
 WORK_CHECK_IDS = frozenset(it.id for it in CHECKS)
-"""A finding of these checks states what is known about its own cause, but explains no other outage."""
+"""A finding of these checks states what is known about its own cause."""

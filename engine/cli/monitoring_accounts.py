@@ -145,6 +145,8 @@ def offer_accounts(
                 _offer(access, paths, yes=yes, is_observed=target.name in observed)
             except (CheckUnavailableError, OSError) as error:
                 _print(f"no monitoring account was created for {target.name}: {error}")
+                if profile_of(server.type).api_hint:
+                    _print("  The checks try the server's own query tool instead.")
 
 
 def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool, is_observed: bool) -> None:

@@ -15,6 +15,7 @@ from engine.checks.sites.catalogue import (
 from engine.checks.sites.walk_causes import EXITED, NO_LISTENER, UNREACHABLE, WALK_CAUSES
 from engine.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.checks.traffic.saturation import SATURATION
+from engine.checks.work import WORKER_BLOCKED
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import FaultKind
 from engine.diagnosis.direct_causes import (
@@ -100,7 +101,10 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
     return (
         finding.check.id in MEMORY_CHECKS
         or finding.check.id in (DENIED_PATH.id, MISSING_PATH.id, SECURITY_DENIAL.id)
-        or (finding.check.id == SATURATION.id and deployment.standing is Standing.BLAMED)
+        or (
+            finding.check.id in (SATURATION.id, WORKER_BLOCKED.id)
+            and deployment.standing is Standing.BLAMED
+        )
         or finding.check in DEFINITION_CHECKS
         or finding.check.fault is FaultKind.CRASH
         or (finding.check.id == DNS_CHECK and not SETTINGS_KINDS.isdisjoint(deployment.kinds))

@@ -9,7 +9,7 @@ from engine.checks.collector import CheckContext, Collector, CollectorResult, Se
 from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CheckReport, CheckRole, CollectorStatus, FindingSeverity
 from engine.checks.registry import CHECKS
-from engine.checks.work import JOB_CHECKS, WORKER_STALLED
+from engine.checks.work import JOB_CHECKS, WORKER_CHECKS
 from engine.host.readings import NotRecordedError
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.topology.model import SystemMap
@@ -97,7 +97,7 @@ class WorkerCollector(Collector):
     """Checks the progress of the long-running services that accept no connections."""
 
     name = "progress of workers"
-    checks = (WORKER_STALLED.id,)
+    checks = tuple(it.id for it in WORKER_CHECKS)
     interval_s, deep_interval_s, idle_interval_s, timeout_s = 10.0, 5.0, 20.0, 30.0
     is_expensive = runs_last = True
 
@@ -196,7 +196,7 @@ class WorkerCollector(Collector):
                 return f"{it.name} is not running"
         for found in self._report.findings:
             check = CHECKS.get(found.check)
-            is_own = worker.name in (found.service, *found.affected) and check is not WORKER_STALLED
+            is_own = worker.name in (found.service, *found.affected) and check not in WORKER_CHECKS
             is_cause = check and check.role is CheckRole.CAUSE and found.service in worker.calls
             if check and found.severity is FindingSeverity.CRITICAL and (is_own or is_cause):
                 return f"see {check.id} of {found.service or 'the host'}"

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import duration
-from engine.checks.work import WORKER_STALLED
+from engine.checks.work import WORKER_BLOCKED, WORKER_STALLED
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.work.jobs import HEARTBEAT_OFFER
 from engine.work.model import Wait
@@ -132,6 +132,8 @@ def judge_worker(
             return WorkerVerdict(memory, replace(health, detail=f"{silence}; {situation.excuse}"))
         finding = _finding(name, FindingSeverity.CRITICAL, late, f"It {reason}.", now_ms)
         finding = replace(finding, address=situation.wait.address if situation.wait else "")
+        if situation.wait and reason == situation.wait.clause and not situation.wait.service:
+            finding = replace(finding, check=WORKER_BLOCKED.id)
         if situation.wait and situation.wait.service and not situation.waits_for_store:
             # The map may lack this call, and the server's incident should cover the worker.
             finding = replace(finding, affected=(situation.wait.service,))

@@ -14,7 +14,7 @@ import msgspec
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.stopwatch import Now
-from engine.checks.work import WORKER_STALLED
+from engine.checks.work import WORKER_CHECKS
 from engine.consensus.cluster.finding_refs import is_visitors
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
@@ -180,7 +180,7 @@ class SymptomAttributor:
         """Return the signals of those ``services`` whose only findings are about stalled work."""
         stalls, others = set[SignalId](), set[SignalId]()
         for it in self._window.checks.critical(now_ms) if services else ():
-            is_stall = it.check.id == WORKER_STALLED.id or it.check.fault is FaultKind.BACKLOG
+            is_stall = it.check in WORKER_CHECKS or it.check.fault is FaultKind.BACKLOG
             group = stalls if is_stall and it.service in services else others
             group.add(signal_of(it, self._council.manifest))
         return stalls - others

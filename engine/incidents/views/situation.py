@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from engine.agents.past_attempts import is_forecast_leak
 from engine.checks.traffic.saturation import SATURATION, rules_in
+from engine.checks.work import WORK_CHECK_IDS
 from engine.consensus.cluster.approval_reasons import FAULT_RETURNED, describe_approval_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
@@ -438,7 +439,9 @@ def _cause(account: IncidentSummary) -> Iterator[NotificationField]:
     if account.alerts:
         yield NotificationField("Alert", ", ".join(it.name for it in account.alerts))
     if not account.suspects:
-        if account.signs or not account.declared_by:
+        if account.finding is not None and account.finding.check in WORK_CHECK_IDS:
+            yield NotificationField(FieldLabel.CAUSE, "see the finding")
+        elif account.signs or not account.declared_by:
             yield NotificationField(FieldLabel.CAUSE, "unknown")
         return
     best = account.suspects[0]

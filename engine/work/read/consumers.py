@@ -72,7 +72,11 @@ class QueueWatch:
             queues, now_ms, once = survey(measure()), now_ms + round(1_000 * self._pause_s), True
         findings = self._history.findings(store, queues, now_ms, once=once)
         if not context.once:
-            findings = self._activity.classify(findings, context)
+            # A worker that is known to hold no job is not busy with one, whatever else it does.
+            idle = {it.name for it in queues if it.held == () and it.system == CELERY}
+            certain = [it for it in findings if it.object.name in idle]
+            others = [it for it in findings if it not in certain]
+            findings = [*certain, *self._activity.classify(others, context)]
         return CollectorResult(tuple(findings), work=self._history.health(store, findings))
 
 

@@ -44,6 +44,7 @@ case "$*" in
 "worker-not-consuming off") server systemctl restart celery-worker ;;
 
 "clean-exit on") server sh -c 'pid=$(systemctl show -P MainPID label-worker); [ "$pid" -gt 0 ] && kill "$pid"' ;;
+"clean-exit check") ! server systemctl is-active -q label-worker ;;
 "clean-exit off") start label-worker ;;
 
 "consumer-cancelled on")

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from engine.changes.verdicts.ids import Reason
 from engine.checks.datastores.queues import STUCK_CONSUMER, UNCONSUMED
-from engine.checks.work import WORKER_STALLED
+from engine.checks.work import WORKER_BLOCKED, WORKER_STALLED
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.core.lifecycle import UNEXPECTED_EXIT
@@ -52,7 +52,9 @@ class Workers(DeployedSite):
         return fix_effect(self.incidents[0], self.incidents[0].attempt, self.council)
 
 
-@pytest.mark.parametrize(("row", "check"), [(LOG, WORKER_STALLED), (QUEUE, STUCK_CONSUMER)])
+@pytest.mark.parametrize(
+    ("row", "check"), [(LOG, WORKER_STALLED), (LOG, WORKER_BLOCKED), (QUEUE, STUCK_CONSUMER)]
+)
 def test_a_release_after_which_work_stops_is_reverted(row, check):
     site = Workers(row)
     change = site.deploy(service=WORKER)

@@ -24,6 +24,8 @@ from engine.host import clock, files, identity
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
 from engine.host.processes import (
+    confinement_of,
+    inner_id,
     path_in_root,
     proc_link,
     proc_path,
@@ -109,30 +111,16 @@ def _java(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
         raise CheckUnavailableError("the Java installation has no jcmd")
     if container:
         # The ids on this machine differ from those in a container that has a user namespace.
-        owner = f"{_inner_id(pid, 'uid', uids[1])}:{_inner_id(pid, 'gid', gids[1])}"
+        owner = f"{inner_id(pid, 'uid', uids[1])}:{inner_id(pid, 'gid', gids[1])}"
         command = [*container_commands().exact(container, owner), tool, str([pid, *inner][-1])]
         output = _output([*command, "Thread.print"], deadline_s)
-    elif uids[1] == 0 and _confinement(pid) != _confinement(identity.own_pid()):
+    elif uids[1] == 0 and confinement_of(pid) != confinement_of(identity.own_pid()):
         raise CheckUnavailableError("the JVM runs as root in a sandbox, which jcmd would not be in")
     elif files.is_same_file(java, proc_path(pid, "exe")):
         output = _output([tool, str(pid), "Thread.print"], deadline_s, (uids[1], gids[1]))
     else:
         raise CheckUnavailableError("the JVM runs in an unknown container, or was upgraded")
     return parse_thread_print(output.decode(errors="replace"), pid)
-
-
-def _confinement(pid: int) -> tuple[str, list[str]]:
-    """Return what limits a root process: its mount namespace, capabilities and system call filter."""
-    limits = re.findall(r"^(?:CapBnd|Seccomp):.*$", proc_text(pid, "status"), re.MULTILINE)
-    return proc_link(pid, "ns/mnt"), limits
-
-
-def _inner_id(pid: int, kind: str, outer: int) -> int:
-    for line in proc_text(pid, f"{kind}_map").splitlines():
-        inside, outside, count = map(int, line.split())
-        if outside <= outer < outside + count:
-            return inside + outer - outside
-    return outer
 
 
 def _output(command: list[str], deadline_s: float, owner: tuple[int, int] | None = None) -> bytes:

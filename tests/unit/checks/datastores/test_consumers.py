@@ -10,7 +10,7 @@ from engine.checks.datastores.consumers import Consumer, parse_task_log, worker_
 from engine.checks.datastores.queues import QueueHistory, QueueReading
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
-from engine.checks.model import FindingSeverity
+from engine.checks.model import CheckReport, CollectorStatus, FindingSeverity
 from engine.recording.host_redaction import HostRedactor
 from engine.telemetry.log_redaction import redact_example
 from engine.work.read.consumers import ConsumerReader
@@ -158,3 +158,10 @@ def test_the_leftover_job_of_a_dead_remote_worker_is_no_excuse():
 )
 def test_only_the_arguments_are_masked(line, kept):
     assert ("Alice" in redact_example(line), kept in redact_example(line)) == (False, True)
+
+
+@pytest.mark.parametrize(("ran_ms", "is_cleared"), [(0, True), (1, False)])
+def test_a_broker_that_was_never_readable_does_not_hold_up_the_others(ran_ms, is_cleared):
+    working = CollectorStatus(name="a", checks=("queue.stuck_consumer",), ran_ms=1)
+    report = CheckReport(at_ms=1, collectors=(working, replace(working, ran_ms=ran_ms, error="no")))
+    assert report.has_cleared("queue.stuck_consumer", "worker") is is_cleared
