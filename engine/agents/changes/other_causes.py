@@ -10,6 +10,7 @@ from engine.changes.model import ChangeReadings
 from engine.changes.verdicts.blame import SETTINGS_KINDS
 from engine.changes.verdicts.rules import START_MS
 from engine.checks.sites.catalogue import BROKEN_HEALTH_CHECK, DEFINITION_CHECKS, WRONG_ADDRESS
+from engine.checks.work import WORKER_BLOCKED
 from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import ChangeKind, FaultKind, ServiceName, SignalKind
 from engine.diagnosis.timing import LEAD_MS
@@ -87,6 +88,7 @@ def survey(
         for it in findings
         if it.is_cause
         and it not in effects
+        and it.check.id != WORKER_BLOCKED.id
         and it.check.fault not in (*_SLOWING, FaultKind.BACKLOG)
         and not (it in own and (it.check.id in MEMORY_CHECKS or it.check.fault is FaultKind.CRASH))
     ]
