@@ -14,6 +14,7 @@ from engine.checks.datastores.consumers import (
     MAX_JOBS,
     MIN_DELIVERIES,
     POISON_MS,
+    SIDEKIQ,
     UNNAMED,
     Consumer,
     PoisonTask,
@@ -36,6 +37,8 @@ FORGET_PAUSE_MS = 8 * 86_400_000
 """Long enough to remember a weekly job."""
 BLOCKED_MS = 180_000
 """A job that does nothing but wait for this long is no longer taken for a slow one."""
+HUNG_MS, ENDLESS_MS = 900_000, 3_600_000
+"""A job may hold up a growing queue for this long without any activity, and with some."""
 NEXT_JOB_MS = 15_000
 """Time for a worker to take a job after its start or its last job, and for the broker to show that."""
 BACKLOG_JOBS = 1_000
@@ -82,7 +85,8 @@ BUSY_CONSUMER = Check(
     title="A worker is busy and takes no further jobs from its queue",
     why="A long job or an endless loop delays all other background work.",
     condition="The worker of a stalled queue holds a job, uses 5 % of a CPU core, or reads and "
-    "writes 50 kB a second. The finding is at most a warning.",
+    "writes 50 kB a second. The finding is a warning. It is critical if a known job does nothing "
+    "for 15 minutes, or holds up a growing queue for an hour.",
     unit="jobs",
     permission=_PERMISSION,
     fault=FaultKind.BACKLOG,
@@ -251,12 +255,16 @@ class _Progress:
     returned: set[TakenJob] = field(default_factory=set[TakenJob])
 
     def _note_jobs(self, queue: QueueReading, now_ms: int) -> None:
-        if queue.held:
+        if queue.held and queue.consumers:
             self.busy_ms = now_ms
         else:
             self.idle_ms = now_ms
         if [it.activity for it in queue.workers] != [it.activity for it in self.last.workers]:
             self.active_ms = now_ms
+            # Short jobs come and go between two readings.
+            starts = [[it.started_ms for it in each.workers] for each in (queue, self.last)]
+            if starts[0] == starts[1] and queue.held == () and not queue.length:
+                self.succeeded_ms = now_ms
         if (count := queue.redeliveries - self.last.redeliveries) > 0:
             self.redelivered = [*self.redelivered[-MAX_JOBS:], (now_ms, count)]
         seen = (it for it in (*self.returned, *queue.reserved) if it.is_redelivered)
@@ -297,6 +305,7 @@ class _Progress:
         # A queue with a fast consumer is empty at every reading.
         self.was_consumed |= not queue.length and bool(queue.consumers or queue.consumer_count)
         self.was_consumed |= bool(queue.workers) and not queue.is_guess
+        self.was_consumed |= queue.is_abandoned and all(it.system for it in queue.workers)
         self.arrivals += queue.length > self.last.length
         if queue.length > self.peak:
             self.peak, self.peak_ms = queue.length, now_ms
@@ -306,7 +315,8 @@ class _Progress:
             self.growing_since = (now_ms, queue.length)
         self.last = queue
         if (severity := self.stall_severity(now_ms)) is not None:
-            has_reason = bool(queue.held or queue.pause or queue.is_abandoned)
+            is_batch = queue.unacknowledged > 1 and not any(it.wait for it in queue.workers)
+            has_reason = bool((queue.held and not is_batch) or queue.pause or queue.is_abandoned)
             self.is_unusual |= has_reason or severity is FindingSeverity.CRITICAL
 
     def first_severity(self, now_ms: int) -> FindingSeverity | None:
@@ -385,19 +395,31 @@ def _health(
     own = (
         it
         for it in findings
-        if f"{_subject(store, queue)} " in it.summary
-        or (it.check == POISON.id and it.service in queue.consumers)
+        if (it.object == CheckedObject("queue", queue.name) and it.value == queue.length)
+        or (
+            it.check == POISON.id
+            and (it.service in queue.consumers or it.object.name == queue.name)
+        )
     )
     state, detail = Availability.UP, f"working on {listed(queue.held)}" if queue.held else ""
     if (found := next(own, None)) and found.severity > FindingSeverity.INFO:
         is_slow = found.check == BUSY_CONSUMER.id and now_ms - progress.moved_ms < IDLE_WARNING_MS
         state, detail = Availability.UP if is_slow else Availability.DOWN, found.summary
     elif queue.is_abandoned:
-        detail = _absences(queue)
+        state, detail = (
+            Availability.DOWN if queue.length and not queue.is_guess else state,
+            _absences(queue),
+        )
     elif queue.length and not (queue.consumers or progress.was_consumed):
         state, detail = Availability.UNKNOWN, "no consumer is known"
+    # Sidekiq reports its jobs only with a heartbeat, so it may have taken one since.
+    is_stale = (
+        queue.system == SIDEKIQ
+        and not queue.is_abandoned
+        and now_ms - progress.moved_ms < NEXT_JOB_MS
+    )
     return WorkHealth(
-        f"{queue.system} queue {queue.name}",
+        f"{queue.name} ({queue.system})",
         WorkKind.QUEUE,
         state,
         detail,
@@ -407,7 +429,7 @@ def _health(
         consumers=tuple(filter(None, queue.consumers)),
         producers=queue.producers,
         schedulers=queue.schedulers,
-        jobs=queue.held,
+        jobs=None if is_stale and not queue.held else queue.held,
         read_ms=now_ms,
         idle_ms=progress.idle_ms,
     )
@@ -435,8 +457,8 @@ def _cause(progress: _Progress, now_ms: int, *, once: bool) -> _Cause:
         return _Cause(STUCK_CONSUMER, f"It has no consumer: its {likely}worker {_absences(queue)}.")
     if names := [it.name for it in queue.workers if it.is_suspended]:
         return _Cause(STUCK_CONSUMER, f"A stop signal has suspended {listed(names)}.")
-    if queue.held:
-        return _job_cause(progress, listed(queue.held), now_ms)
+    if queue.held and queue.consumers:  # A dead worker leaves its reservations behind.
+        return _job_cause(progress, listed(queue.held), now_ms, once=once)
     if queue.pause:
         return _Cause(PAUSED, queue.pause)
     starts = [it.started_ms for it in queue.workers if once]
@@ -445,9 +467,14 @@ def _cause(progress: _Progress, now_ms: int, *, once: bool) -> _Cause:
     return _idle_cause(queue)
 
 
-def _job_cause(progress: _Progress, jobs: str, now_ms: int) -> _Cause:
+def _job_cause(progress: _Progress, jobs: str, now_ms: int, *, once: bool) -> _Cause:
     queue, limit = progress.last, FindingSeverity.WARNING
-    if blocked := next((it for it in queue.workers if it.wait), None):
+    is_hung = now_ms - max(progress.active_ms, progress.moved_ms) >= HUNG_MS and bool(queue.workers)
+    if is_hung or now_ms - progress.moved_ms >= ENDLESS_MS:
+        limit = FindingSeverity.CRITICAL
+    # A job that makes many short calls is often seen in one of them.
+    is_still = once or now_ms - progress.active_ms >= NEXT_JOB_MS
+    if blocked := next((it for it in queue.workers if it.wait and is_still), None):
         if now_ms - progress.active_ms >= BLOCKED_MS and not blocked.waits_for_store:
             limit = FindingSeverity.CRITICAL
         return _Cause(BLOCKED_CONSUMER, f"The worker runs {jobs} and {blocked.wait}.", limit)
@@ -499,6 +526,7 @@ def _stall(
         command=next(logs, queue.command),
         value=queue.length,
         affected=() if worker else consumers,
+        address=next((it.address for it in queue.workers if it.wait), ""),
         details=[f"Likely producers: {listed(queue.producers)}"] if queue.producers else (),
     )
     return msgspec.structs.replace(finding, service=worker or finding.service)
@@ -513,9 +541,13 @@ def _poisoned(store: Store, progress: _Progress, now_ms: int, *, once: bool) -> 
     source = "" if worker.poison else f" from the {_subject(store, queue)}"
     verb = "was redelivered to" if task.is_redelivered else "has crashed"
     summary = f"{name}{source} {verb} {worker.name or 'its consumer'} {task.times:,} times without finishing."
+    # A consumer may put a single message back on purpose, to retry it later.
+    is_retry = task.name == UNNAMED and queue.length <= 1 and not worker.absence
     finding = store.finding(
         POISON,
-        FindingSeverity.CRITICAL if task.is_redelivered else FindingSeverity.WARNING,
+        FindingSeverity.CRITICAL
+        if task.is_redelivered and not is_retry
+        else FindingSeverity.WARNING,
         summary + (f" Its process ended with {task.exit}." if task.exit else ""),
         about=CheckedObject("task", queue.name if task.name == UNNAMED else task.name),
         command=worker.log_command or queue.command,
