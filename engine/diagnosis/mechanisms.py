@@ -83,10 +83,10 @@ def logged_warnings(evidence: Evidence) -> Iterator[Candidate]:
 
 
 def threats(evidence: Evidence) -> Iterator[Candidate]:
-    """Yield a finding that opened the incident and shows its own fix, as a filling disk can."""
+    """Yield a finding that opened the incident, and is a forecast or shows its own fix."""
     opening = {it.digest for it in evidence.outage.opened_by}
     for it in _critical(evidence):
-        if it.digest in opening and (it.cleanups or it.certificate_fix or it.leaking_service):
+        if it.digest in opening and (it.cleanups or it.certificate_fix or it.check.is_forecast):
             service = it.leaking_service or location_of(it, evidence.manifest)
             yield _from_finding(Mechanism.THREAT, it, service, Strength.CONFIRMED)
 
