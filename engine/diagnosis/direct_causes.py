@@ -74,7 +74,10 @@ def fits(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
         return True
     # A queue that grows behind a service does not make that service fail.
     is_backlog = finding.check.fault is FaultKind.BACKLOG
-    reached = outage.services if is_backlog else with_dependencies(outage.services, manifest)
+    # Nor does a dependency explain a forecast, because no call has failed yet.
+    is_forecast = {it.check.is_forecast for it in outage.opened_by} == {True}
+    is_local = is_backlog or is_forecast
+    reached = outage.services if is_local else with_dependencies(outage.services, manifest)
     if finding.check.id == OVERLOADED_HOST:
         return shares_machine(finding, reached, manifest)
     if is_backlog:

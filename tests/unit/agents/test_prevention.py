@@ -56,3 +56,10 @@ def test_leaks_that_become_urgent_together_are_all_fixed():
     site.run(25)
     assert len(site.incidents) == 3
     assert {it.service for it in site.actions} == {PROXY, WEB}
+
+
+def test_a_forecast_does_not_absorb_a_later_problem_of_a_dependency():
+    site = site_with(CHECKS["certificate.expiring"], PROXY)
+    site.find(CHECKS["datastore.connections"], DB, affected=(WEB,))
+    site.run(15)
+    assert [it.subject for it in site.incidents] == [PROXY, DB]
