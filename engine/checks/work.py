@@ -67,7 +67,6 @@ WORKER_BLOCKED = Check(
     unit="seconds",
     permission="root",
     fault=FaultKind.HANG,
-    restart_helps=True,
     follows=("disk.full", "rabbitmq.alarm"),
 )
 WORKER_CHECKS = (WORKER_STALLED, WORKER_BLOCKED)

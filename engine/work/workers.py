@@ -65,6 +65,8 @@ class WorkerMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """The start of the present silence, unless it has shown a sign of a problem."""
     stalled_ms: int = 0
     """The start of the last silence that has shown one."""
+    blocked_ms: int = -MIN_SILENCE_MS
+    """When that sign was last seen."""
     activity: tuple[int, int] = (0, 0)
 
     @property
@@ -127,7 +129,7 @@ def judge_worker(
     health = WorkHealth(name, WorkKind.WORKER, service=name, succeeded_ms=late.last_ms)
     reason = _reason(memory, late, situation, now_ms, once=once)
     if reason or situation.excuse:
-        memory = replace(memory, pause_ms=0, stalled_ms=late.last_ms)
+        memory = replace(memory, pause_ms=0, stalled_ms=late.last_ms, blocked_ms=now_ms)
         if situation.excuse:
             return WorkerVerdict(memory, replace(health, detail=f"{silence}; {situation.excuse}"))
         finding = _finding(name, FindingSeverity.CRITICAL, late, f"It {reason}.", now_ms)
@@ -150,7 +152,8 @@ def judge_worker(
             memory, replace(health, state=Availability.UP, detail=f"quiet for {quiet}")
         )
     health = replace(health, detail=f"quiet for {quiet}; it may have nothing to do")
-    if not late.is_steady:
+    is_resuming = now_ms - memory.blocked_ms < MIN_SILENCE_MS
+    if is_resuming or not late.is_steady:
         return WorkerVerdict(memory, health)
     hint = f"It {situation.wait.clause}. " if situation.wait else ""
     hint += "It may have nothing to do."

@@ -26,6 +26,8 @@ from engine.topology.health import Availability
 PROBATION_MS = 900_000
 """How long a fault must stay away before its fix earns trust."""
 STALL_LAG_MS = 20_000
+DRAIN_MS = 40_000
+"""How long an incident waits for a worker to catch up with its queue."""
 AWAIT_WORK_MS = 60_000
 """How long an incident waits for a worker's next job. An idle worker has not failed."""
 
@@ -53,6 +55,8 @@ class RecoveryEvidence:
         """When a request or probe of each of those services last succeeded."""
         self._stalled_ms: dict[ServiceName, int] = {}
         """When each suspected worker was last reported as stalled, unless it has made progress since."""
+        self._behind_ms: dict[ServiceName, int] = {}
+        """When a queue of each suspected worker last stood still, unless it has been empty since."""
         self._relearned_ms: dict[IncidentKey, int] = {}
         """When a symptom of each incident was last about to become the baseline."""
         self._probation_ms: dict[IncidentKey, int] = {}
@@ -89,6 +93,7 @@ class RecoveryEvidence:
         self._served_ms = {it: self._last_success_ms(it, now_ms) for it in logged}
         workers = {name for it in incidents for name in causes_of(it)}
         self._stalled_ms = {it: self._last_stall_ms(it, now_ms) for it in workers}
+        self._behind_ms = {it: self._last_backlog_ms(it, now_ms) for it in workers}
         self._relearned_ms = {
             key: at_ms
             for key, at_ms in self._relearned_ms.items()
@@ -111,6 +116,9 @@ class RecoveryEvidence:
 
     def awaits_success(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
         """Check whether ``incident`` must stay open until requests or jobs succeed where they failed."""
+        behind = filter(None, map(self._behind_ms.get, causes_of(incident)))
+        if any(now_ms - it < DRAIN_MS for it in behind):
+            return True
         if any(
             now_ms - failed_ms < AWAIT_WORK_MS and self._progress_ms(service, now_ms)
             for service, failed_ms in self._without_success(incident)
@@ -154,6 +162,14 @@ class RecoveryEvidence:
         rows = self._window.checks.work_of(service, now_ms)
         own = (it for it in rows if not it.consumers[1:])  # Another consumer may move a queue.
         return max((it.succeeded_ms for it in own), default=0)
+
+    def _last_backlog_ms(self, service: ServiceName, now_ms: int) -> int:
+        rows = self._window.checks.work_of(service, now_ms)
+        known_ms = self._behind_ms.get(service, 0)
+        stalls = (it for it in self._window.checks.critical(now_ms) if it.service == service)
+        if any(stalls) and any(it.backlog and it.state is Availability.DOWN for it in rows):
+            return now_ms
+        return known_ms if any(it.backlog or it.jobs for it in rows) else 0
 
     def _last_stall_ms(self, service: ServiceName, now_ms: int) -> int:
         rows = self._window.checks.work_of(service, now_ms)

@@ -254,6 +254,9 @@ class _Progress:
     """The time and the count of the latest redeliveries since the queue last moved."""
     returned: set[TakenJob] = field(default_factory=set[TakenJob])
 
+    present: "tuple[int, _Cause] | None" = None
+    """The time and the cause of the last critical stall at which a consumer was running."""
+
     def _note_jobs(self, queue: QueueReading, now_ms: int) -> None:
         if queue.held and queue.consumers:
             self.busy_ms = now_ms
@@ -506,7 +509,12 @@ def _stall(
     store: Store, progress: _Progress, severity: FindingSeverity, now_ms: int, *, once: bool
 ) -> CheckFinding:
     queue = progress.last
-    check, sentence, max_severity = _cause(progress, now_ms, once=once)
+    cause = _cause(progress, now_ms, once=once)
+    if not queue.is_abandoned:
+        progress.present = (now_ms, cause) if severity is FindingSeverity.CRITICAL else None
+    elif progress.present and now_ms - progress.present[0] < NEXT_JOB_MS:
+        cause = progress.present[1]  # The restart that fixes a stall is not its cause.
+    check, sentence, max_severity = cause
     consumers = () if check is UNCONSUMED else queue.consumers
     worker = consumers[0] if len(consumers) == 1 else ""
     is_running = worker and not queue.is_abandoned

@@ -190,3 +190,15 @@ def test_a_release_of_more_services_than_a_plan_holds_is_undone_for_all():
     site.run(60, step_s=2)
     assert sorted(it.service for it in site.reverted) == sorted(names)
     assert all(it.status is IncidentStatus.RECOVERED for it in site.incidents)
+
+
+def test_an_incident_stays_open_while_its_worker_catches_up():
+    site = Workers(QUEUE)
+    site.deploy(service=WORKER)
+    site.hold()
+    site.stall(STUCK_CONSUMER)
+    site.execute()
+    site.resume()
+    site.run(30)
+    assert not site.incidents[0].status.is_closed
+    assert site.effect() is FixEffect.HELPED
