@@ -66,6 +66,7 @@ from engine.summary.requested_plans import manual_action_result
 from engine.summary.traffic_impact import Periods
 from engine.summary.walks import with_walked_cause
 from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.change_suspects import SAME_RELEASE_MS
 from engine.symptoms.site_outages import is_independent_backend
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.probe_failures import TLS_CAUSES
@@ -461,6 +462,7 @@ def describe_hypothesis(
         change_kind=_blamed_kind(it, council),
         is_requested_undo=_is_requested_undo(it, council),
         is_stateful=spec is not None and spec.stateful,
+        is_left_behind=council is not None and _is_left_behind(it, council),
     )
 
 
@@ -469,6 +471,20 @@ def _is_requested_undo(hypothesis: Hypothesis, council: IncidentStateMachine | N
     changes = [it for it in found if it is not None]
     return any(it.revert_requested_by is not None for it in changes) and not any(
         it.verdict is ChangeVerdict.UNHEALTHY for it in changes
+    )
+
+
+def _is_left_behind(hypothesis: Hypothesis, machine: IncidentStateMachine) -> bool:
+    """Check whether a release is blamed only because it was unhealthy in another service."""
+    own = [it for key in blamed_changes(hypothesis) if (it := find_change(machine, key))]
+    if not own or any(it.verdict is ChangeVerdict.UNHEALTHY for it in own):
+        return False
+    return any(
+        it.verdict is ChangeVerdict.UNHEALTHY and it.reverted_by
+        for service, changes in machine.service_changes.items()
+        for it in changes
+        if service != hypothesis.service
+        and abs(it.record.at_ms - own[0].record.at_ms) <= SAME_RELEASE_MS
     )
 
 

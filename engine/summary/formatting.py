@@ -152,6 +152,8 @@ def _describe_fault(cause: SuspectedCause, *, over: bool, release: str = "") -> 
         phrase = FAULT_PHRASES[FaultKind.UNREACHABLE]  # No request arrives at the pods.
     if phrase == FAULT_PHRASES[FaultKind.BAD_DEPLOY] and cause.complaint:
         phrase = "the new release of {} [fails|failed]"  # Pods that do not run return nothing.
+    if phrase == FAULT_PHRASES[FaultKind.BAD_DEPLOY] and cause.is_left_behind:
+        phrase = "{} still [runs|ran] a release that was undone for other services"
     if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
         phrase, release = (
             f"{{}} [fails|failed] after a change of {KIND_NAMES[cause.change_kind]}",

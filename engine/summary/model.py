@@ -91,6 +91,8 @@ class SuspectedCause(SummaryStruct, frozen=True):
     """The name of an instance for people, such as ``shop on app1``. Empty for another service."""
     walked: WalkedCause | None = None
     """The cause that a walk has found in this service, if that is the most specific description."""
+    is_left_behind: bool = False
+    """Whether the service is blamed only for running a release that was undone for others."""
 
     @property
     def name(self) -> str:

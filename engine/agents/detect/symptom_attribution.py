@@ -17,7 +17,11 @@ from engine.agents.stopwatch import Now
 from engine.checks.work import WORKER_CHECKS
 from engine.consensus.cluster.finding_refs import is_visitors
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+)
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import Anomaly, FaultKind, IncidentKey, ServiceName, SignalId, SignalKind
 from engine.diagnosis.direct_causes import cut_off_by
@@ -133,6 +137,10 @@ class SymptomAttributor:
             if incident.status in OPERATOR_OWNED_STATUSES:
                 # No step of this incident times out, so the undo needs an incident of its own.
                 explained -= requested_undo_signals(self._window)
+            if incident.status is IncidentStatus.ACTED:
+                # The services that its plan had no room for need a plan of their own.
+                left = (it for it in self._window.changes.suspicions.values() if it.is_left_behind)
+                explained -= {SignalId(it.service, SignalKind.RELEASE) for it in left}
             self._explained[incident.key] = explained
 
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:

@@ -17,6 +17,7 @@ from engine.consensus.state_machine.probation import relapsed_incidents
 from engine.core.types import IncidentKey, ServiceName, SignalId, SignalKind
 from engine.diagnosis.scope import causes_of, is_user_facing, other_scopes, scope_of
 from engine.diagnosis.timing import MAX_DETECTION_MS
+from engine.symptoms.change_suspects import unloaded_undo
 from engine.symptoms.exception_surges import ERROR_LEVELS, own_error_spike
 from engine.symptoms.recovery import ALARM_PERMILLE
 from engine.symptoms.sustained_anomalies import onsets_ms
@@ -117,7 +118,7 @@ class RecoveryEvidence:
     def awaits_success(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
         """Check whether ``incident`` must stay open until requests or jobs succeed where they failed."""
         behind = filter(None, map(self._behind_ms.get, causes_of(incident)))
-        if any(now_ms - it < DRAIN_MS for it in behind):
+        if any(now_ms - it < DRAIN_MS for it in behind) or self._has_partial_undo(now_ms):
             return True
         if any(
             now_ms - failed_ms < AWAIT_WORK_MS and self._progress_ms(service, now_ms)
@@ -162,6 +163,14 @@ class RecoveryEvidence:
         rows = self._window.checks.work_of(service, now_ms)
         own = (it for it in rows if not it.consumers[1:])  # Another consumer may move a queue.
         return max((it.succeeded_ms for it in own), default=0)
+
+    def _has_partial_undo(self, now_ms: int) -> bool:
+        """Check whether a service still runs an undone release, and has no incident for it yet."""
+        suspicions = self._window.changes.suspicions.values()
+        left = [it for it in suspicions if it.is_left_behind]
+        undos = filter(None, (unloaded_undo(self._window, it.service) for it in left))
+        is_covered = any(it.has_incident for it in left)
+        return not is_covered and any(now_ms - it.at_ms < AWAIT_WORK_MS for it in undos)
 
     def _last_backlog_ms(self, service: ServiceName, now_ms: int) -> int:
         rows = self._window.checks.work_of(service, now_ms)

@@ -54,8 +54,8 @@ def _finding(
     return store.finding(
         ALARM,
         FindingSeverity.CRITICAL if is_alarm else FindingSeverity.WARNING,
-        f"The node {node.name} of {store.service} {state}, so it "
-        f"{'blocks' if is_alarm else 'may soon block'} all publishers.",
+        f"The node {node.name} of {store.service} {state}, so "
+        f"{'its alarm blocks' if is_alarm else 'an alarm may soon block'} all publishers.",
         about=CheckedObject(resource, node.name),
         command=store.command("status"),
         value=amounts[0],

@@ -92,6 +92,8 @@ class RedisReading(msgspec.Struct, frozen=True):
     """Whether the server responds with ``MISCONF``, as it does after a failed save."""
     slow_commands: tuple[SlowCommand, ...] = ()
     clients: tuple[Session, ...] = ()
+    unwritable: str = ""
+    """The server's directory, if a save has failed and the server cannot write there."""
 
 
 class RedisHistory:
@@ -223,7 +225,8 @@ def _save_findings(store: Store, reading: RedisReading) -> list[CheckFinding]:
             SAVES,
             FindingSeverity.CRITICAL if reading.rejects_writes else FindingSeverity.WARNING,
             f"{store.service} failed to {failed}"
-            + (" and rejects all writes." if reading.rejects_writes else "."),
+            + (" and rejects all writes." if reading.rejects_writes else ".")
+            + (f" It cannot write to {reading.unwritable}." if reading.unwritable else ""),
             command=store.command("info", "persistence"),
             value=reading.info.number("rdb_changes_since_last_save"),
         )

@@ -189,6 +189,7 @@ def test_a_release_of_more_services_than_a_plan_holds_is_undone_for_all():
     site.execute()
     site.run(60, step_s=2)
     assert sorted(it.service for it in site.reverted) == sorted(names)
+    assert site.incidents[0].closed_at > site.incidents[1].opened_at
     assert all(it.status is IncidentStatus.RECOVERED for it in site.incidents)
 
 

@@ -1,5 +1,7 @@
 """The collector for Redis and Valkey servers."""
 
+import os
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -10,6 +12,10 @@ from engine.checks.datastores.read.base import PacedReading, StoreCollector
 from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.host import readings
+from engine.host.access import has_access
+from engine.host.processes import proc_link, proc_path
+from engine.host.users import process_user
 from engine.integrations.redis.checks import SLOW_COMMANDS
 from engine.integrations.redis.findings import (
     REDIS_CHECKS,
@@ -58,13 +64,28 @@ class RedisCollector(StoreCollector[RedisConnection]):
         if info.number("maxclients") / 2 <= info.number("connected_clients") <= MAX_LISTED_CLIENTS:
             clients = self._clients.get(context, partial(_clients, connection, access, context))
         slow = self._slow_log.get(context, partial(_slow_commands, connection, info, context))
-        reading = RedisReading(info, connection.rejects_writes, slow, clients)
+        unwritable = ""
+        if access.server and info.text("rdb_last_bgsave_status") == "err":
+            with suppress(readings.NotRecordedError):
+                unwritable = _unwritable_directory(access.server.pid)
+        reading = RedisReading(info, connection.rejects_writes, slow, clients, unwritable)
         findings = self._history.findings(self.store, reading, context.now_ms, once=context.once)
         return CollectorResult(
             (*findings, *latency.findings),
             unavailable=latency.unavailable
             + self.unavailable([SLOW_COMMANDS.id], self._slow_log.error, self.permission),
         )
+
+
+@readings.reading("redis.unwritable", is_optional=True)
+def _unwritable_directory(pid: int, /) -> str:
+    """Return the working directory, in which Redis saves, if the process cannot write there."""
+    with suppress(OSError):
+        if (user := process_user(pid)) and not has_access(
+            user, ".", os.W_OK, proc_path(pid, "cwd")
+        ):
+            return proc_link(pid, "cwd")
+    return ""
 
 
 def _slow_commands(
