@@ -10,6 +10,7 @@ from engine.checks.traffic.streams import is_access_line
 from engine.telemetry.adapters.container_lines import ContainerLines
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader
 from engine.telemetry.internal_errors import InternalErrors
+from engine.telemetry.log_sampling import LogSampler
 from engine.telemetry.logs import MAX_POLL_BYTES, read_problem
 from engine.telemetry.records import Batch, LogRecord
 from engine.telemetry.source_register import SourceRegister, SourceTracker
@@ -67,6 +68,7 @@ class _LogFollower:
         self.lost = 0
         self.is_busy = False
         self.errors = InternalErrors()
+        self.sampler = LogSampler(len(log.writers))
         self._polled_s = 0.0
         self._success_kept_s: float | None = None
         self._parts = ContainerLines()
@@ -82,7 +84,8 @@ class _LogFollower:
         lines = self.log.lines.poll()
         span_s, self._polled_s = max(now_s - self._polled_s, MIN_RATE_SPAN_S), now_s
         self.is_busy = sum(map(len, lines)) > BUSY_BYTES_PER_S * span_s
-        for line in self._without_successful_requests(self._parts.whole(lines), now_s):
+        lines = self._without_successful_requests(self._parts.whole(lines), now_s)
+        for line in self.sampler.sample(lines, now_s):
             try:
                 record = self._reader.read(line, now_s)
                 if record is not None:
@@ -153,7 +156,8 @@ class FollowedLogs:
                     unread,
                     f"lines are not in the format {log.format}; check format in [[log]]",
                 )
-            lost, followed.lost = log.lines.lost - followed.lost, log.lines.lost
+            total = log.lines.lost + followed.sampler.skipped
+            lost, followed.lost = total - followed.lost, total
             if lost > 0:
                 source.drop(now_ms, lost, "lines are too long, or are written too fast to be read")
             is_unwritten = log.is_optional and log.lines.trouble == read_problem(
