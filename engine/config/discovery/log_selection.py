@@ -10,10 +10,11 @@ from engine.telemetry.log_names import name_patterns
 __all__ = ["WrittenFile", "choose_log", "is_json", "looks_like_log"]
 
 BY_SUPERVISOR, STDERR, OTHER_FILE = 0, 2, 3
+MAX_EXAMINED_BYTES = 4_096
 _CONTROL = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 """Control bytes that do not occur in text. 0x1b is allowed because it starts colour codes."""
-_SENTENCE = re.compile(rb"\s*\{|.*[A-Za-z]{2}.*\s.*\S")
-"""Matches a log line: a JSON object, or text with several words."""
+_SENTENCE = re.compile(rb"\s*\{|(?>.*?[A-Za-z]{2})\S*+\s++\S")
+"""Matches a log line: a JSON object, or text with several words. It never backtracks."""
 _LEVEL = re.compile(
     rb"\b(debug|info|notice|note|warn|warning|error|fatal|critical|severe)\b", re.IGNORECASE
 )
@@ -42,7 +43,9 @@ def looks_like_log(end: bytes) -> bool:
     lines = [line for line in end.split(b"\n") if line.strip()]
     if not lines or _CONTROL.search(end):
         return False
-    return 2 * sum(_SENTENCE.match(line) is not None for line in lines) > len(lines)
+    return 2 * sum(_SENTENCE.match(line[:MAX_EXAMINED_BYTES]) is not None for line in lines) > len(
+        lines
+    )
 
 
 def is_json(end: bytes) -> bool:
