@@ -64,7 +64,7 @@ def read_entries(found: Mapping[str, os.stat_result], *, is_debian: bool) -> Ite
             continue
         text = files.regular_text(path, MAX_TABLE_BYTES, follow=not owner) or ""
         if not owner and (status.st_uid != files.status("/").st_uid or status.st_mode & 0o022):
-            obstacle = f"cron ignores {path}, which a user other than root can write"
+            obstacle = f"cron ignores {path}, which is writable by a user other than root"
         elif is_debian and re.search(r"(?m)^[ \t]*[\d*@].*\Z", text):
             obstacle = f"cron ignores {path}, whose last line has no newline"
         for it in islice(entries_in(path, text, owner), MAX_JOBS + 1):
