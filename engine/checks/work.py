@@ -38,7 +38,8 @@ JOB_UNFINISHED = _job_check(
     "unfinished",
     "A scheduled job does not finish",
     "The finding is a warning if a run lasts for two periods or six hours, and three times as long "
-    "as earlier runs. It is critical if the run is then blocked for 3 minutes, or idle for 30.",
+    "as earlier runs. It is critical if the run is then blocked for 3 minutes "
+    "(10 by a monitored service), or idle for 30.",
 )
 JOB_OUTPUT = _job_check(
     "output",

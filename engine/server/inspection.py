@@ -29,7 +29,7 @@ from engine.checks.sites.catalogue import SITE_CHANGED, SITE_DOWN
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.sites.targets import GREETING_PORTS
 from engine.checks.synthetic.heartbeats import MISSED
-from engine.checks.work import JOB_FAILED
+from engine.checks.work import JOB_FAILED, WORK_CHECK_IDS
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services, local_platforms
 from engine.config.discovery.spellings import (
@@ -152,7 +152,12 @@ async def inspect_machine(
     )
     report = await scheduler.run_once()
 
+    if target:
+        report = _without_other_work(report, renamed.get(target, target))
+
     def walk() -> Iterator[Walk]:
+        if any(it.name == target for it in report.work if not it.service) and target not in by_name:
+            return  # A cron job has findings, but nothing to walk.
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
         local = target if fleet is None or target in known else fleet.local_name(target)
         yield from run_walks(
@@ -195,6 +200,16 @@ async def inspect_machine(
     stopped = tuple(it.name for it in walked if it.was_stopped and not it.is_job)
     changes, causes = recent_host_changes(report.at_ms), decide_inspection(report, walks, services)
     return Inspection(services, report, tuple(walks), changes, stopped, causes)
+
+
+def _without_other_work(report: CheckReport, target: str) -> CheckReport:
+    """Drop the findings of other jobs and workers, if ``target`` is one itself."""
+    if all(it.name != target for it in report.work):
+        return report
+    kept = (
+        it for it in report.findings if it.check not in WORK_CHECK_IDS or it.object.name == target
+    )
+    return replace(report, findings=tuple(kept))
 
 
 async def _walk_elsewhere(target: str, fleet: OtherMachines | None, unknown: Malformed) -> Walk:

@@ -199,7 +199,7 @@ class WorkerCollector(Collector):
             is_own = worker.name in (found.service, *found.affected) and check not in WORKER_CHECKS
             is_cause = check and check.role is CheckRole.CAUSE and found.service in worker.calls
             if check and found.severity is FindingSeverity.CRITICAL and (is_own or is_cause):
-                return f"see {check.id} of {found.service or 'the host'}"
+                return found.summary.rstrip(".")
         return ""
 
 

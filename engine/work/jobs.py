@@ -13,12 +13,26 @@ from engine.checks.wording import counted, duration, size
 from engine.checks.work import JOB_FAILED, JOB_MISSED, JOB_OUTPUT, JOB_UNFINISHED
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.walk.errors import LoggedError, quoted
-from engine.work.log_lines import after_success, ends_with_error, error_in, is_success
-from engine.work.model import JobReading, JobRun
-from engine.work.outputs import MAX_RUN_MS, SLACK_MS, OutputSeries, with_files
+from engine.work.log_lines import (
+    after_success,
+    ends_with_error,
+    error_in,
+    is_success,
+    reported_bytes,
+)
+from engine.work.model import START_GRACE_MS, JobReading, JobRun
+from engine.work.outputs import (
+    MAX_RUN_MS,
+    MAX_SIZES,
+    SLACK_MS,
+    TINY_FRACTION,
+    OutputSeries,
+    with_files,
+)
 
 FREQUENT_MS = 600_000
 MIN_OVERRUN_MS, BLOCKED_MS, IDLE_MS = 90_000, 180_000, 1_800_000
+QUERY_MS = 600_000
 MAX_BACKUP_GAP_MS = 74 * 3_600_000
 HEARTBEAT_OFFER = "add a [[checks.heartbeat]]"
 
@@ -32,6 +46,8 @@ class JobMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     version: int = 0
     longest_ms: int = 0
     outputs: dict[str, OutputSeries] = {}
+    reported: tuple[int, ...] = ()
+    """The sizes that the last good runs have reported in their output."""
     usual_skips: int = 0
     """How many runs in a row have written nothing, without any other sign of a problem."""
     skips: int = 0
@@ -78,6 +94,7 @@ def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str 
         or _skipped(reading, memory, now_ms)
         or _lost_backup(reading, memory)
         or _erring(reading)
+        or _small_report(reading, memory)
     )
     memory = _learned(reading, memory, problem)
     state, detail = _state(reading, memory, problem, now_ms)
@@ -128,7 +145,9 @@ def _has_error(reading: JobReading) -> bool:
 def _missed(reading: JobReading) -> _Problem | None:
     job = reading.job
     if job.obstacle:
-        return _Problem(JOB_MISSED, f"does not start, because {job.obstacle}", job.missed)
+        # A scheduler may keep its last good copy of a table until it reads that again.
+        verb = "may not start again" if job.runs and not job.missed else "does not start"
+        return _Problem(JOB_MISSED, f"{verb}, because {job.obstacle}", job.missed)
     if job.missed:
         return _Problem(JOB_MISSED, f"has missed {counted(job.missed, 'start')}", job.missed)
     return None
@@ -136,7 +155,7 @@ def _missed(reading: JobReading) -> _Problem | None:
 
 def _unfinished(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem | None:
     job, wait = reading.job, reading.wait
-    running = [it for it in job.runs if it.pid]
+    running = [it for it in job.runs if it.pid and now_ms - it.started_ms > START_GRACE_MS]
     periods_ms = min(2 * job.period_ms or MAX_RUN_MS, MAX_RUN_MS)
     limit_ms = max(MIN_OVERRUN_MS, periods_ms, 3 * memory.longest_ms)
     if not running or (age_ms := now_ms - running[0].started_ms) < limit_ms:
@@ -147,7 +166,7 @@ def _unfinished(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem
         return None
     idle_ms = now_ms - memory.activity[1]
     # A long query looks the same as a server that hangs.
-    is_blocked = wait is not None and not wait.service and idle_ms >= BLOCKED_MS
+    is_blocked = wait is not None and idle_ms >= (QUERY_MS if wait.service else BLOCKED_MS)
     reasons = (
         f"It {wait.clause}." if wait else "",
         f"It holds {reading.lock.path}." if reading.lock and reading.lock.owner else "",
@@ -182,6 +201,24 @@ def _erring(reading: JobReading) -> _Problem | None:
     )
     clause = f"ended its last {len(runs)} runs with an error message"
     return _Problem(JOB_OUTPUT, clause, len(runs), _own_words(reading), False) if runs[1:] else None
+
+
+def _reported(reading: JobReading) -> list[int]:
+    sizes = (reported_bytes(it.lines) for it in _ended(reading)[-MAX_SIZES:])
+    return [it for it in sizes if it is not None]
+
+
+def _small_report(reading: JobReading, memory: JobMemory) -> _Problem | None:
+    """Find a job that reports far less data than its even history, as a backup to a repository does."""
+    sizes = _reported(reading)
+    usual = memory.reported if memory.reported[2:] else sizes[:3]
+    if not usual[2:] or max(usual) >= 2 * min(usual):
+        return None
+    small = list(takewhile(lambda it: it * TINY_FRACTION < min(usual), reversed(sizes)))
+    if not small:
+        return None
+    clause = f"reported only {size(small[0])} instead of the usual {size(usual[-1])}"
+    return _Problem(JOB_OUTPUT, clause, len(small), _own_words(reading), False)
 
 
 def _lost_backup(reading: JobReading, memory: JobMemory) -> _Problem | None:
@@ -285,6 +322,7 @@ def _learned(reading: JobReading, memory: JobMemory, problem: _Problem | None) -
     is_excused = problem is None or (problem.check is JOB_OUTPUT and not problem.is_proven)
     return replace(
         memory,
+        reported=memory.reported if problem else tuple(_reported(reading)),
         succeeded_ms=succeeded_ms,
         has_worked=memory.has_worked or bool(succeeded_ms or clean or (good and problem is None)),
         longest_ms=max((memory.longest_ms, *lengths)),

@@ -19,6 +19,9 @@ _CERTAIN = re.compile(
     r"|^(?:curl: \(\d+\)|Unknown command)|with error status|^\s*(?:SQLSTATE\[|[\w\\]+Exception\s*$)"
 )
 """The failures that shells and common tools report without a level."""
+_TOTAL = re.compile(
+    r"(?i:processed|total|this archive).{0,40}? (\d{1,12}(?:\.\d{1,6})?) ?([kKMGT]?)i?B\b"
+)
 _SUCCESS = re.compile(
     r"(?i)(?<!not )(?<!\b0 )\b(?:succe(?:eded|ss\w*)|ok|done|finished|completed?|processed|performed"
     r"|executed|sent|delivered|stored|saved)\b"
@@ -46,6 +49,15 @@ def error_in(lines: Sequence[str]) -> LoggedError | None:
     """Return the decisive error among some lines."""
     stated = list(filter(is_error, lines)) or _raised(lines)
     return (decisive_error(stated) or LoggedError(stated[0])) if stated else None
+
+
+def reported_bytes(lines: Sequence[str]) -> int | None:
+    """Return the size in a run's summary, such as ``processed 2 files, 900 KiB``, or None."""
+    found = filter(None, (_TOTAL.search(it) for it in reversed(lines[-10:])))
+    return next(
+        (round(float(it[1]) * (1 << 10 * " KMGT".index(it[2].upper() or " "))) for it in found),
+        None,
+    )
 
 
 def is_success(line: str) -> bool:

@@ -108,6 +108,7 @@ class Wait(NamedTuple):
     """The monitored service at the other end."""
     address: str = ""
     port: int = 0
+    is_suspended: bool = False
 
 
 class JobReading(msgspec.Struct, frozen=True, kw_only=True):

@@ -134,7 +134,9 @@ def judge_worker(
             return WorkerVerdict(memory, replace(health, detail=f"{silence}; {situation.excuse}"))
         finding = _finding(name, FindingSeverity.CRITICAL, late, f"It {reason}.", now_ms)
         finding = replace(finding, address=situation.wait.address if situation.wait else "")
-        if situation.wait and reason == situation.wait.clause and not situation.wait.service:
+        wait = situation.wait
+        # A walk reports a suspended process itself.
+        if wait and reason == wait.clause and not (wait.service or wait.is_suspended):
             finding = replace(finding, check=WORKER_BLOCKED.id)
         if situation.wait and situation.wait.service and not situation.waits_for_store:
             # The map may lack this call, and the server's incident should cover the worker.
@@ -206,7 +208,7 @@ def _reason(
     # An idle consumer waits for its broker, or for a long poll.
     if (
         wait
-        and is_still
+        and (is_still or wait.is_suspended or memory.stalled_ms == late.last_ms)
         and not (
             wait.is_socket
             and (situation.waits_for_store or not late.is_steady or _is_usual(memory, late, now_ms))

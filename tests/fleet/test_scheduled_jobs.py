@@ -86,6 +86,10 @@ def test_each_job_is_explained_without_history_and_the_result_replays(tmp_path):
             if not wrong or time.monotonic() > deadline_s:
                 break
         assert wrong == {}
+        jobs = (
+            it["object"] for it in inspect("empty")["findings"] if it["check"].startswith("job.")
+        )
+        assert [it["name"] for it in jobs] == ["empty"]
         assert b"made-up-4471" not in lzma.decompress(recording.read_bytes())
         replayed = inspect("--replay", str(recording))
         assert [it["state"] for it in replayed["work"]] == [it["state"] for it in found["work"]]

@@ -100,7 +100,7 @@ class JobReader:
             return known.reading
         wait = None
         if now_ms - run.started_ms >= MIN_OVERRUN_MS:
-            wait = read_wait(ServiceTarget(name=job.origin, pids=(run.pid,)), services)
+            wait = read_wait(ServiceTarget(name=job.origin, pids=(run.pid,), is_job=True), services)
         return replace(known.reading, wait=wait, activity=activity_of([run.pid]))
 
 

@@ -42,7 +42,7 @@ def read_wait(target: ServiceTarget, services: Sequence[ServiceTarget]) -> Wait 
     if not (workers := workers_of(processes)):
         return None
     if all(it.state == "stopped" for it in workers):
-        return Wait("is suspended by a stop signal")
+        return Wait("is suspended by a stop signal", is_suspended=True)
     if lock := awaited_lock([it.pid for it in processes]):
         path, holder = lock
         return Wait(f"waits for a lock on {path}, which {holder.name} (process {holder.pid}) holds")
@@ -54,7 +54,17 @@ def read_wait(target: ServiceTarget, services: Sequence[ServiceTarget]) -> Wait 
         return _socket_wait(f"waits for a response from {name}", str(peer.address))._replace(
             is_socket=True, service=peer.service
         )
-    return _local_wait(workers, is_alone=len(processes) == 1)
+    local = _local_wait(workers, is_alone=len(processes) == 1)
+    return local or (_only_connection(workers) if target.is_job else None)
+
+
+def _only_connection(workers: Sequence[ProcessState]) -> Wait | None:
+    """Name a job's server. A program that polls its socket, as curl does, shows no wait."""
+    peers = list({peer for it in workers for peer in it.connected_to})
+    if len(peers) != 1:
+        return None
+    clause = f"has one connection, to {peers[0].service or peers[0].address}"
+    return _socket_wait(clause, peers[0].address)._replace(is_socket=True, service=peers[0].service)
 
 
 def _socket_wait(clause: str, address: str) -> Wait:

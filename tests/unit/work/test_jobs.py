@@ -219,3 +219,14 @@ def test_a_file_that_changes_between_runs_proves_no_success():
         assert job.run(50_000).health.state is Availability.UNKNOWN
         job.files += (WrittenFile(job.now + 300_000, 50_000, "/b/db-1.sql.gz"),)
         job.judge(300_500)
+
+
+def test_a_backup_to_a_repository_is_judged_by_the_size_that_it_reports():
+    job = Backup(0)
+    for _ in range(3):
+        assert (
+            job.run(failure="", lines=("processed 2 files, 900.007 KiB in 0:00",)).finding is None
+        )
+    for _ in range(20):
+        found = job.run(failure="", lines=("processed 1 files, 7 B in 0:00",)).finding
+        assert "7 bytes instead of the usual 900" in found.summary

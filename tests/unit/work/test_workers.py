@@ -84,3 +84,9 @@ def test_a_line_keeps_its_kind_across_midnight():
         "Sun Feb 1 0:00:00 sent to c@d.test"
     )
     assert kind_of("Task a[1] received") != kind_of("Task a[1] succeeded in 2s")
+
+
+def test_a_stall_does_not_end_because_a_parent_process_stirs():
+    worker = Worker()
+    worker.spend(60, wait=API)
+    assert worker.spend(10, wait=API, activity=1) == {CRITICAL}
