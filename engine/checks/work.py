@@ -68,7 +68,7 @@ WORKER_BLOCKED = Check(
     unit="seconds",
     permission="root",
     fault=FaultKind.HANG,
-    follows=("disk.full", "rabbitmq.alarm"),
+    follows=("disk.full",),
 )
 WORKER_CHECKS = (WORKER_STALLED, WORKER_BLOCKED)
 JOB_CHECKS = (JOB_MISSED, JOB_FAILED, JOB_UNFINISHED, JOB_OUTPUT)

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.checks.forecast import MINUTE_MS, URGENT_SHARE
+from engine.checks.host.forecast import MINUTE_MS, URGENT_SHARE
 from engine.checks.host.leaks import LEAK
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecast
 from engine.core.types import (

@@ -15,7 +15,7 @@ from engine.checks.datastores.fix_targets import SignalRight, client_target, clo
 from engine.checks.datastores.pool_holders import PoolHolders
 from engine.checks.datastores.sessions import Session, manual_fix
 from engine.checks.datastores.store import SQL_PERMISSION, Store
-from engine.checks.forecast import CONDITION, HORIZONS, Forecast, Forecaster
+from engine.checks.host.forecast import CONDITION, HORIZONS, Forecast, Forecaster
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted
 from engine.core.types import FaultKind

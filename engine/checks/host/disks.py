@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.checks.container_commands import exec_prefix
-from engine.checks.forecast import CONDITION, Forecaster
+from engine.checks.host.forecast import CONDITION, Forecaster
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.wording import counted, size
 from engine.core.types import FaultKind

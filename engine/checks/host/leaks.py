@@ -5,8 +5,8 @@ from typing import Literal
 
 import msgspec
 
-from engine.checks import forecast
-from engine.checks.forecast import Forecast, Forecaster
+from engine.checks.host import forecast
+from engine.checks.host.forecast import Forecast, Forecaster
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole
 from engine.checks.wording import size
 from engine.core.integrations import ExtensionPoint

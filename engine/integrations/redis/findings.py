@@ -12,7 +12,7 @@ from engine.checks.datastores.replication import ReplicationLink, ReplicationSta
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.store import UNSAVED, Store
 from engine.checks.debounce import Debouncer
-from engine.checks.forecast import Forecast, Forecaster
+from engine.checks.host.forecast import Forecast, Forecaster
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import counted, duration, size
 from engine.integrations.redis.checks import EVICTIONS, MEMORY, SAVES, SLOW_COMMANDS

@@ -47,11 +47,11 @@ def read_wait(target: ServiceTarget, services: Sequence[ServiceTarget]) -> Wait 
         path, holder = lock
         return Wait(f"waits for a lock on {path}, which {holder.name} (process {holder.pid}) holds")
     if addresses := connecting_to(processes):
-        return _socket_wait(f"cannot connect to {addresses[0]}", addresses[0])
+        return _socket_wait(f"cannot connect to {addresses[0]}", str(addresses[0]))
     if awaited := awaited_peer(processes):
         peer = awaited[0]
         name = f"{peer.service} ({peer.address})" if peer.service else peer.address
-        return _socket_wait(f"waits for a response from {name}", str(peer.address))._replace(
+        return _socket_wait(f"waits for a response from {name}", peer.address)._replace(
             is_socket=True, service=peer.service
         )
     local = _local_wait(workers, is_alone=len(processes) == 1)

@@ -11,7 +11,6 @@ from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
-from engine.checks.forecast import Forecaster
 from engine.checks.host.disks import (
     DiskEvaluator,
     Filesystem,
@@ -20,6 +19,7 @@ from engine.checks.host.disks import (
     with_files,
     with_new_files,
 )
+from engine.checks.host.forecast import Forecaster
 from engine.checks.host.leaks import LeakTracker, LimitUsage
 from engine.checks.host.memory import MemoryReading, ServiceMemory
 from engine.checks.host.read.large_files import LargeFileFinder
