@@ -104,14 +104,13 @@ BACKLOG = Check(
 )
 BLOCKED_CONSUMER = Check(
     id="queue.blocked_consumer",
-    title="A worker's job waits for something, and holds up its queue",
+    title="A worker's job waits for a server, and holds up its queue",
     why="Background work, such as sending email, is not done.",
     condition="The finding is a warning while the queue stalls. It is critical once the job has done "
-    "nothing for 3 minutes, unless it waits for a data store.",
+    "nothing for 3 minutes, or 15 if it waits for a data store.",
     unit="jobs",
     permission="root",
     fault=FaultKind.BACKLOG,
-    restart_helps=True,
     follows=_CAUSES,
 )
 PAUSED = Check(
@@ -147,7 +146,7 @@ QUEUE_CHECKS = (
 
 def stalled_worker(check: str, service: str, affected: Sequence[str]) -> str:
     """Return the only service that is known to consume a finding's stalled queue, or an empty string."""
-    if check in (STUCK_CONSUMER.id, BLOCKED_CONSUMER.id):
+    if check == STUCK_CONSUMER.id:
         return service
     named = [it for it in affected if it]
     return named[0] if check == UNCONSUMED.id and len(named) == 1 else ""
@@ -480,10 +479,12 @@ def _job_cause(progress: _Progress, jobs: str, now_ms: int, *, once: bool) -> _C
     if blocked := next((it for it in queue.workers if it.wait and is_still), None):
         if now_ms - progress.active_ms >= BLOCKED_MS and not blocked.waits_for_store:
             limit = FindingSeverity.CRITICAL
-        return _Cause(BLOCKED_CONSUMER, f"The worker runs {jobs} and {blocked.wait}.", limit)
+        # A restart would lose the job, and the next one may wait for the same server.
+        check = BLOCKED_CONSUMER if blocked.address or blocked.waits_for_store else STUCK_CONSUMER
+        return _Cause(check, f"The worker runs {jobs} and {blocked.wait}.", limit)
     if queue.unacknowledged and any(it.is_polling for it in queue.workers):
         held = counted(queue.unacknowledged, "unacknowledged message")
-        return _Cause(BLOCKED_CONSUMER, f"The worker seems idle, but holds {held}.", limit)
+        return _Cause(STUCK_CONSUMER, f"The worker seems idle, but holds {held}.", limit)
     return _Cause(BUSY_CONSUMER, f"The worker is busy with {jobs}.", limit)
 
 

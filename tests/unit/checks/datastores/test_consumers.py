@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.datastores.consumers import Consumer, parse_task_log, worker_command
-from engine.checks.datastores.queues import QueueHistory, QueueReading
+from engine.checks.datastores.queues import QueueHistory, QueueReading, stalled_worker
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckReport, CollectorStatus, FindingSeverity
@@ -165,3 +165,13 @@ def test_a_broker_that_was_never_readable_does_not_hold_up_the_others(ran_ms, is
     working = CollectorStatus(name="a", checks=("queue.stuck_consumer",), ran_ms=1)
     report = CheckReport(at_ms=1, collectors=(working, replace(working, ran_ms=ran_ms, error="no")))
     assert report.has_cleared("queue.stuck_consumer", "worker") is is_cleared
+
+
+@pytest.mark.parametrize(
+    ("worker", "restarted"),
+    [(replace(BLOCKED, address="192.0.2.1"), ""), (replace(BUSY, wait="is deadlocked"), "worker")],
+)
+def test_no_restart_is_offered_for_a_job_that_waits_for_a_server(worker, restarted):
+    found = stall(QueueHistory(), worker, 200)
+    assert found.severity is CRITICAL
+    assert stalled_worker(found.check, found.service, found.affected) == restarted
