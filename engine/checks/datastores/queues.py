@@ -253,7 +253,7 @@ class _Progress:
     """The time and the count of the latest redeliveries since the queue last moved."""
     returned: set[TakenJob] = field(default_factory=set[TakenJob])
 
-    present: "tuple[int, _Cause] | None" = None
+    last_cause: "tuple[int, _Cause] | None" = None
     """The time and the cause of the last critical stall at which a consumer was running."""
 
     def _note_jobs(self, queue: QueueReading, now_ms: int) -> None:
@@ -512,9 +512,9 @@ def _stall(
     queue = progress.last
     cause = _cause(progress, now_ms, once=once)
     if not queue.is_abandoned:
-        progress.present = (now_ms, cause) if severity is FindingSeverity.CRITICAL else None
-    elif progress.present and now_ms - progress.present[0] < NEXT_JOB_MS:
-        cause = progress.present[1]  # The restart that fixes a stall is not its cause.
+        progress.last_cause = (now_ms, cause) if severity is FindingSeverity.CRITICAL else None
+    elif progress.last_cause and now_ms - progress.last_cause[0] < NEXT_JOB_MS:
+        cause = progress.last_cause[1]  # The restart that fixes a stall is not its cause.
     check, sentence, max_severity = cause
     consumers = () if check is UNCONSUMED else queue.consumers
     worker = consumers[0] if len(consumers) == 1 else ""
