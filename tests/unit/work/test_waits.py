@@ -17,3 +17,14 @@ def test_a_process_that_waits_for_a_response_has_its_servers_address():
             until(lambda: (it := read_wait(target, ())) and it.is_socket)
             wait = read_wait(target, ())
     assert (wait.address, wait.port) == address
+
+
+def test_a_process_that_cannot_connect_has_its_servers_address():
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as server:
+        address = server.getsockname()
+        code = f"import socket; [socket.create_connection({address}) for _ in range(4)]"
+        with running([sys.executable, "-c", code]) as client:
+            target = ServiceTarget(name="poller", pids=(client.pid,))
+            until(lambda: (it := read_wait(target, ())) and "cannot connect" in it.clause)
+            wait = read_wait(target, ())
+    assert (wait.address, wait.port) == address
