@@ -18,7 +18,8 @@ from engine.checks.datastores.consumers import (
     parse_task_log,
     worker_command,
 )
-from engine.checks.datastores.queues import QueueHistory, QueueReading
+from engine.checks.datastores.queue_history import QueueHistory
+from engine.checks.datastores.queue_reading import QueueReading
 from engine.checks.datastores.read.worker_activity import WorkerActivity
 from engine.checks.datastores.store import Store
 from engine.host import clock

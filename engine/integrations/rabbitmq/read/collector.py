@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from engine.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
 from engine.checks.datastores.consumers import CELERY, UNNAMED
 from engine.checks.datastores.profile import ServerProcess
-from engine.checks.datastores.queues import MAX_QUEUES, QUEUE_CHECKS, QueueReading
+from engine.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
+from engine.checks.datastores.queues import QUEUE_CHECKS
 from engine.checks.datastores.read.access import (
     STORE_ERRORS,
     AccessDeniedError,

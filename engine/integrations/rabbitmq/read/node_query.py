@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from engine.checks.container_commands import container_commands
 from engine.checks.datastores.profile import ServerProcess, profile_of
-from engine.checks.datastores.queues import MAX_QUEUES
+from engine.checks.datastores.queue_reading import MAX_QUEUES
 from engine.checks.datastores.read.access import (
     AccessDeniedError,
     LoginRejectedError,

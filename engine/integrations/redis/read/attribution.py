@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext
 from engine.checks.datastores.consumers import BULL, CELERY, RQ, SIDEKIQ, WorkerCommand
-from engine.checks.datastores.queues import QueueReading, TakenJob
+from engine.checks.datastores.queue_reading import QueueReading, TakenJob
 from engine.checks.datastores.read.access import StoreError
 from engine.host.processes import process_tree, status_numbers
 from engine.integrations.redis.read.connection import RedisConnection

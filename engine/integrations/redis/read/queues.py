@@ -16,7 +16,8 @@ import msgspec
 
 from engine.checks.collector import CheckContext, CollectorResult
 from engine.checks.datastores.consumers import BULL, CELERY, RQ, SIDEKIQ
-from engine.checks.datastores.queues import MAX_QUEUES, QUEUE_CHECKS, QueueReading
+from engine.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
+from engine.checks.datastores.queues import QUEUE_CHECKS
 from engine.checks.datastores.read.access import (
     STORE_ERRORS,
     AccessDeniedError,

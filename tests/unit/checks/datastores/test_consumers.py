@@ -7,7 +7,9 @@ from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.datastores.consumers import Consumer, parse_task_log, worker_command
-from engine.checks.datastores.queues import QueueHistory, QueueReading, stalled_worker
+from engine.checks.datastores.queue_history import QueueHistory
+from engine.checks.datastores.queue_reading import QueueReading
+from engine.checks.datastores.queues import stalled_worker
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckReport, CollectorStatus, FindingSeverity

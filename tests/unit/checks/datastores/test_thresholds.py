@@ -8,7 +8,8 @@ from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
 from engine.checks.datastores.latency import NETWORK_THRESHOLDS, LatencyHistory
 from engine.checks.datastores.locks import LockHistory
-from engine.checks.datastores.queues import QueueHistory, QueueReading
+from engine.checks.datastores.queue_history import QueueHistory
+from engine.checks.datastores.queue_reading import QueueReading
 from engine.checks.datastores.read_only import ReadOnlySetting, WriteHistory, WriteState
 from engine.checks.datastores.sessions import LockKind, Session, long_transaction_findings
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
