@@ -5,13 +5,14 @@ A job is known only by its task's name. Its arguments are never kept.
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
 import msgspec
 
 CELERY, RQ, SIDEKIQ, BULL = "Celery", "RQ", "Sidekiq", "Bull"
+HUEY, DRAMATIQ = "Huey", "Dramatiq"
 UNNAMED = "an unnamed job"
 MAX_JOBS = 20
 """Maximum number of running jobs that are read for one queue."""
@@ -28,12 +29,19 @@ _CELERY = re.compile(
 )
 _RQ = re.compile(r"(?:^|[ /])rq ?worker(?:-pool)?(?: |$)(.*)|^rq:worker:")
 _SIDEKIQ = re.compile(r"(?:^|bin/|exec )sidekiq(?: |$)")
+_HUEY = re.compile(r"(?:^|[ /.])(?:huey_consumer(?:\.py)?|run_huey)(?: |$)")
+_DRAMATIQ = re.compile(r"(?:^|/|-m | run)dramatiq(?:-gevent)?(?: |$)")
 _RQ_FLAG = re.compile(r"-[bsvq]|--(?:burst|with-scheduler|verbose|quiet|disable-.*|.*=.*)")
 _STARTED = re.compile(
     rf"Task ({_NAME})\[([\w-]+)\] received|Received task: ({_NAME})\[([\w-]+)\]"
     rf"|: ({_NAME})\(.*\) \(([\w-]+)\)$"
+    rf"|Executing ({_NAME}): ([\da-f-]{{36}})"
 )
-_ENDED = re.compile(r"\[([\w-]+)\] (?:succeeded|raised|retry|ignored)|Job OK \(([\w-]+)\)")
+_ENDED = re.compile(
+    r"\[([\w-]+)\] (?:succeeded|raised|retry|ignored)|Job OK \(([\w-]+)\)"
+    r"|: ([\da-f-]{36})\b.{0,200} executed in "
+    r"|(?:Task|exception in task) ([\da-f-]{36})(?:\.| timed out| rate-limited| not run| raised)"
+)
 _CRASHED = re.compile(
     r"(?:Task handler raised error: WorkerLostError|Work-horse (?:was )?terminated unexpectedly)"
     r"(?:.*?(signal \d+(?: \(SIG\w+\))?|exitcode \d+))?"
@@ -50,10 +58,13 @@ class WorkerCommand(NamedTuple):
     """Whether it only sends jobs."""
     helpers: int = 0
     """The number of its child processes that run no jobs."""
+    takes_all: bool = False
+    """Whether it takes every queue of its system."""
 
     def takes(self, queue: str) -> bool:
         """Check whether the command names ``queue``, or takes it by default."""
-        return queue in (self.queues or ("celery" if self.system == CELERY else "default",))
+        default = "celery" if self.system == CELERY else "default"
+        return self.takes_all or queue in (self.queues or (default,))
 
 
 class PoisonTask(NamedTuple):
@@ -113,7 +124,20 @@ def worker_command(words: Sequence[str]) -> WorkerCommand | None:
         return WorkerCommand(RQ, tuple(it for it in free if re.fullmatch(_NAME, it)))
     if _SIDEKIQ.search(line):
         return WorkerCommand(SIDEKIQ, tuple(re.findall(r" (?:-q|--queue)[ =]([\w.:-]+)", line)))
-    return None
+    if _DRAMATIQ.search(line):
+        listed = re.search(r" (?:-Q|--queues)((?: \w[\w.-]*)+)", line)
+        return WorkerCommand(DRAMATIQ, tuple(listed[1].split()) if listed else ())
+    return WorkerCommand(HUEY) if _HUEY.search(line) else None
+
+
+def with_sole_workers(commands: Mapping[str, WorkerCommand]) -> dict[str, WorkerCommand]:
+    """Give all queues of Huey or Dramatiq to its only worker. They have no default queue."""
+    counts = Counter(it.system for it in commands.values())
+    sole = {it for it in (HUEY, DRAMATIQ) if counts[it] == 1}
+    return {
+        name: it._replace(takes_all=it.system in sole and not it.queues)
+        for name, it in commands.items()
+    }
 
 
 class TaskLog(NamedTuple):
@@ -125,7 +149,7 @@ class TaskLog(NamedTuple):
 
 
 def parse_task_log(lines: Iterable[tuple[int, str]], started_ms: int, now_ms: int) -> TaskLog:
-    """Follow the jobs through the lines of Celery or RQ, each of which has its time in milliseconds."""
+    """Follow the jobs through the lines of Celery, RQ or Huey, each with its time in milliseconds."""
     received: dict[str, tuple[str, int]] = {}
     deliveries, crashes = Counter[str](), list[tuple[str, int, str]]()
     lost: set[str] = set()
@@ -139,7 +163,7 @@ def parse_task_log(lines: Iterable[tuple[int, str]], started_ms: int, now_ms: in
             crashes.append((names.pop() if len(names) == 1 else "", at_ms, found[1] or ""))
             lost.update(suspects if len(suspects) == 1 else ())
         elif found := _ENDED.search(text):
-            received.pop(job := found[1] or found[2], None)
+            received.pop(job := next(filter(None, found.groups())), None)
             del deliveries[job]
         elif found := _STARTED.search(text):
             name, job = filter(None, found.groups())

@@ -5,6 +5,7 @@ from typing import NamedTuple
 import msgspec
 
 from engine.checks.datastores.consumers import (
+    HUEY,
     MAX_JOBS,
     UNNAMED,
     Consumer,
@@ -73,4 +74,7 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
             return jobs[:MAX_JOBS]
         if self.workers and all(it.jobs is not None for it in self.workers):
             return ()
-        return (UNNAMED,) if self.unacknowledged else None
+        # Huey records no running job. Jobs wait only while each of its workers has one.
+        is_read = bool(self.consumers) and not (self.is_guess and self.is_listening)
+        is_busy = self.system == HUEY and self.length > 0 and is_read
+        return (UNNAMED,) if self.unacknowledged or is_busy else None

@@ -1,7 +1,7 @@
 """Reads the processes and the logs of the services that take jobs from one broker."""
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.datastores.consumers import (
     CELERY,
+    HUEY,
     MAX_JOBS,
     RQ,
     UNNAMED,
@@ -16,6 +17,7 @@ from engine.checks.datastores.consumers import (
     TaskLog,
     WorkerCommand,
     parse_task_log,
+    with_sole_workers,
     worker_command,
 )
 from engine.checks.datastores.queue_history import QueueHistory
@@ -94,10 +96,11 @@ class _Seen(NamedTuple):
 class ConsumerReader:
     """Finds the workers of one broker's queues, and reads their state. Use it only inside a reading."""
 
-    def __init__(self, broker: str) -> None:
+    def __init__(self, broker: str, generic: Container[str] = ()) -> None:
+        """``generic`` lists the systems whose workers this broker shows like any other client."""
         self.described: Sequence[WalkedService] = ()
         """The states and the logs of this machine's services."""
-        self._broker = broker
+        self._broker, self._generic = broker, generic
         self._context = CheckContext(now_ms=0)
         self._commands: dict[str, WorkerCommand] = {}
         self._recognised: dict[str, tuple[tuple[int, ...], int]] = {}
@@ -128,8 +131,9 @@ class ConsumerReader:
                 found += filter(
                     None, [worker_command(Platforms().of(described).command(described))]
                 )
-            if found:
+            if found and found[0].system not in self._generic:
                 self._commands[name] = min(found, key=lambda it: (it.is_scheduler, not it.queues))
+        self._commands = with_sole_workers(self._commands)
         return self._commands
 
     def expected(self, queue: QueueReading, name: str, system: str) -> QueueReading:
@@ -216,7 +220,7 @@ class ConsumerReader:
         if busy is not None:
             worker = replace(worker, jobs=(*log.unfinished, *[UNNAMED] * busy)[:busy][:MAX_JOBS])
             worker = replace(worker, activity=_switches(filter(_awaits_job, pids)))
-        elif worker.system == CELERY and is_delayed and log.unfinished:
+        elif worker.system in (CELERY, HUEY) and is_delayed and log.unfinished:
             worker = replace(worker, jobs=log.unfinished[:MAX_JOBS])
         return self._with_wait(worker, service, pids) if is_delayed else worker
 
@@ -229,7 +233,7 @@ class ConsumerReader:
         is_due = seen.is_log_due or bool(seen.pids - current or seen.log.poison)
         is_due |= is_busy and seen.was_busy
         log, log_ms = seen.log if is_busy else seen.log._replace(unfinished=()), seen.log_ms
-        if is_due and worker.system in (CELERY, RQ) and abs(now_ms - log_ms) >= LOG_PAUSE_MS:
+        if is_due and worker.system in (CELERY, RQ, HUEY) and abs(now_ms - log_ms) >= LOG_PAUSE_MS:
             read_ms = round(1_000 * clock.time_s())
             logs = ServiceLogs({service.name: service})
             lines = logs.latest(service.name, (read_ms - LOG_SPAN_MS) / 1_000)

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
-from engine.checks.datastores.consumers import CELERY, UNNAMED
+from engine.checks.datastores.consumers import CELERY, DRAMATIQ, UNNAMED
 from engine.checks.datastores.profile import ServerProcess
 from engine.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
 from engine.checks.datastores.queues import QUEUE_CHECKS
@@ -246,7 +246,8 @@ class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
         # Findings of queues belong to the consuming services, so the status must cover those too.
         self.service = ""
         self._alarms = Debouncer(SETTLE_MS)
-        self._watch, self.workers = QueueWatch(SECOND_READING_S), ConsumerReader(service)
+        self._watch = QueueWatch(SECOND_READING_S)
+        self.workers = ConsumerReader(service, generic=(DRAMATIQ,))
         self._clients = PacedReading(_Clients({}, {}, set()), 60_000, 15_000)
         self._counts: dict[str, int | None] = {}
         self._visibility = PacedReading[None](None, 60_000, 60_000)

@@ -9,7 +9,15 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext
-from engine.checks.datastores.consumers import BULL, CELERY, RQ, SIDEKIQ, WorkerCommand
+from engine.checks.datastores.consumers import (
+    BULL,
+    CELERY,
+    DRAMATIQ,
+    HUEY,
+    RQ,
+    SIDEKIQ,
+    WorkerCommand,
+)
 from engine.checks.datastores.queue_reading import QueueReading, TakenJob
 from engine.checks.datastores.read.access import StoreError
 from engine.host.processes import process_tree, status_numbers
@@ -25,12 +33,16 @@ _TAKING = {
     SIDEKIQ: ("brpop", "brpoplpush"),
     RQ: ("blpop", "blmove", "blmpop"),
     BULL: (),
+    HUEY: ("brpop",),
+    DRAMATIQ: (),
 }
 _SENDING = {
     CELERY: ("lpush",),
     SIDEKIQ: ("lpush", "exec"),
     RQ: ("rpush", "exec"),
     BULL: ("evalsha",),
+    HUEY: ("lpush",),
+    DRAMATIQ: ("evalsha",),
 }
 
 
@@ -75,7 +87,10 @@ class Attribution:
                 queue = replace(queue, reserved=tuple(taken))
             elif queue.system == BULL:
                 queue = _with_bull_records(queue, records)
-            else:
+            elif queue.system == DRAMATIQ:
+                held = records.dramatiq_jobs(name)
+                queue = replace(queue, reserved=held, jobs=None if held else ())
+            elif queue.system != HUEY:
                 workers = records.rq_workers if queue.system == RQ else records.sidekiq_workers
                 queue = self._by_registrations(queue, name, workers)
         if any(it.is_blocked and it.command in _WRITES for it in self._clients):

@@ -4,6 +4,7 @@ Only JSON envelopes and plain fields are decoded, for a task's name. A job's bod
 pickle, never is.
 """
 
+import zlib
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
@@ -12,10 +13,11 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 
 from engine.checks.datastores.consumers import MAX_JOBS, UNNAMED, task_name
+from engine.checks.datastores.queue_reading import TakenJob
 from engine.checks.datastores.read.access import StoreError
 from engine.integrations.redis.read.connection import Command, RedisConnection
 
-MAX_WORKERS = 100
+MAX_WORKERS, MAX_FETCHED = 100, 2_000
 MAX_ENVELOPE_BYTES = 256 << 10
 """A larger message is not decoded, and so its job has no name."""
 T = TypeVar("T")
@@ -64,6 +66,10 @@ class _SidekiqJob(msgspec.Struct):
 
 class _SidekiqWork(msgspec.Struct):
     payload: _SidekiqJob | str
+
+
+class _DramatiqMessage(msgspec.Struct):
+    actor_name: str = ""
 
 
 class JobRecords:
@@ -139,6 +145,28 @@ class JobRecords:
             job = work.payload
             parsed = _decoded(job.encode(), _SidekiqJob) if isinstance(job, str) else job
             yield task_name(parsed and (parsed.wrapped or parsed.name))
+
+    def dramatiq_jobs(self, queue: str) -> tuple[TakenJob, ...]:
+        """Return the jobs that Dramatiq's workers have fetched, each with its worker's last heartbeat."""
+        call, prefix, name = self._connection.call, self._prefix, queue.encode()
+        beats = call("ZRANGE", prefix + b"__heartbeats__", -MAX_WORKERS, -1, "WITHSCORES")
+        keys = [b"%b__acks__.%b.%b" % (prefix, it, name) for it in beats[::2]]
+        sizes = self._all([("SCARD", it) for it in keys])
+        taken: dict[bytes, int] = {}
+        for key, at, size in reversed(list(zip(keys, beats[1::2], sizes, strict=True))):
+            if size > MAX_FETCHED:
+                raise StoreError(f"a worker has fetched more than {MAX_FETCHED} jobs")
+            if size and len(taken) < MAX_JOBS:
+                taken |= dict.fromkeys(sorted(call("SMEMBERS", key))[:MAX_JOBS], round(float(at)))
+        bodies = prefix + name + b".msgs"
+        lengths = self._all([("HSTRLEN", bodies, it) for it in taken])
+        small = [it for it, size in zip(taken, lengths, strict=True) if size <= MAX_ENVELOPE_BYTES]
+        raws = dict(zip(small, call("HMGET", bodies, *small) if small else (), strict=True))
+        messages = {it: _decoded(raws.get(it), _DramatiqMessage) for it in taken}
+        return tuple(
+            TakenJob(task_name(it and it.actor_name), zlib.crc32(job), taken[job])
+            for job, it in messages.items()
+        )
 
     def bull_jobs(self) -> tuple[str, ...]:
         """Return the active jobs of the Bull queue whose keys have the prefix."""

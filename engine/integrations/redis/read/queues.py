@@ -1,21 +1,17 @@
-"""The collector for the queues that Celery, Sidekiq, RQ and Bull keep in Redis.
+"""The collector for the job queues in Redis.
 
 Redis deletes an empty list, so the queues are found through the sets in which each system registers
 them. A checksum of the oldest job shows whether a queue moves.
 """
 
-import re
 import zlib
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import compress
 from pathlib import Path
 
-import msgspec
-
 from engine.checks.collector import CheckContext, CollectorResult
-from engine.checks.datastores.consumers import BULL, CELERY, RQ, SIDEKIQ
+from engine.checks.datastores.consumers import BULL
 from engine.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
 from engine.checks.datastores.queues import QUEUE_CHECKS
 from engine.checks.datastores.read.access import (
@@ -28,9 +24,17 @@ from engine.checks.datastores.read.base import PacedReading, StoreCollector
 from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.host.readings import reading
+from engine.integrations.redis.queue_keys import (
+    MARKER_PATTERNS,
+    REGISTRY_PATTERNS,
+    USUAL_REGISTRIES,
+    StoredQueue,
+    marked_queue,
+    registered_queues,
+)
 from engine.integrations.redis.read.attribution import Attribution, Client
 from engine.integrations.redis.read.collector import MAX_LISTED_CLIENTS
-from engine.integrations.redis.read.connection import RedisConnection, client_address
+from engine.integrations.redis.read.connection import Command, RedisConnection, client_address
 from engine.work.read.consumers import BrokerCollector, ConsumerReader, QueueWatch
 
 MAX_DATABASES = 16
@@ -41,34 +45,8 @@ SCANS_PER_SEARCH = 3
 MAX_REGISTRIES = 50
 MAX_REGISTERED = 1_000
 """A larger set is not a list of queues."""
-_CELERY_BINDING = b"_kombu.binding."
-_CELERY_SEPARATOR = b"\x06\x16"
-_CELERY_PRIORITIES = (b"", *(_CELERY_SEPARATOR + it for it in (b"3", b"6", b"9")))
-_USUAL_REGISTRIES = (b"queues", b"rq:queues", _CELERY_BINDING + b"celery")
-_PATTERNS = (b"*:queues", b"*" + _CELERY_BINDING + b"*")
-_BULL_COUNTERS = b"*bull*:id"
-_BULL_COUNTER = re.compile(rb".{0,100}bull(?:mq)?}?:[^:]{1,100}:id")
 SECOND_READING_S = 3.0
 """An idle worker takes a job sooner, so a single run can tell whether a queue moves."""
-
-
-class _Queue(msgspec.Struct, frozen=True, order=True):
-    database: int
-    system: str
-    name: str
-    keys: tuple[bytes, ...]
-    """The queue's lists, one for each priority."""
-    prefix: bytes = b""
-    plain_name: str = ""
-    """The name by which its workers know it."""
-
-    @property
-    def oldest_index(self) -> int:
-        return 0 if self.system == RQ else -1
-
-    @property
-    def label(self) -> str:
-        return f"{self.name} (database {self.database})" if self.database else self.name
 
 
 class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
@@ -83,12 +61,12 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
         # The findings belong to the consuming services, so the status must cover those too.
         self.name, self.service = f"queues in {service}", ""
         self._watch, self.workers = QueueWatch(SECOND_READING_S), ConsumerReader(service)
-        self._queues = PacedReading[list[_Queue]]([], 30_000, 15_000)
+        self._queues = PacedReading[list[StoredQueue]]([], 30_000, 15_000)
         self._cursors: dict[tuple[int, bytes], bytes] = {}
         self._registries: dict[int, set[bytes]] = {}
         self._databases: Sequence[int] = ()
-        self._bull = PacedReading[list[_Queue]]([], 30_000, 15_000)
-        self._bull_counters: dict[int, list[bytes]] = {}
+        self._unregistered = PacedReading[list[StoredQueue]]([], 30_000, 15_000)
+        self._unregistered_queues: list[StoredQueue] = []
         self._clients = PacedReading[list[Client]]([], 30_000, 5_000)
         self._pids: list[tuple[int, ...]] = []
 
@@ -122,13 +100,14 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
         connection: RedisConnection,
         access: StoreAccess,
         context: CheckContext,
-        queues: Sequence[_Queue],
+        queues: Sequence[StoredQueue],
         measured: Sequence[QueueReading],
         /,
     ) -> list[QueueReading]:
-        """Add Bull's queues, and all workers. As one reading, it keeps jobs and logs out of a recording."""
+        """Add the unregistered queues and all workers. As one reading, it records no job and no log."""
         readings = dict(zip(queues, measured, strict=True))
-        for group in _by_database(self._bull.get(context, partial(self._search_bull, connection))):
+        others = self._unregistered.get(context, partial(self._search_unregistered, connection))
+        for group in _by_database(others):
             readings.update(zip(group, self._measure(connection, group), strict=True))
         if not readings:
             return []
@@ -151,35 +130,37 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
                 )
         return self.workers.with_workers(found)
 
-    def _search_bull(self, connection: RedisConnection) -> list[_Queue]:
-        """Find Bull's queues by their counters of job ids, because Bull has no registry."""
-        queues = []
+    def _search_unregistered(self, connection: RedisConnection) -> list[StoredQueue]:
+        """Find the queues of the systems without a registry, and keep those that have emptied."""
+        known, queues = self._unregistered_queues, list[StoredQueue]()
         for database in self._databases:
             connection.call("SELECT", database)
-            scanned = self._scan(connection, database, _BULL_COUNTERS)
-            keys = {*self._bull_counters.get(database, ()), *scanned}
-            counters = sorted(filter(_BULL_COUNTER.fullmatch, keys))[:MAX_REGISTRIES]
-            exist = connection.pipeline([("EXISTS", it) for it in counters])
-            self._bull_counters[database] = list(compress(counters, exist))
-            for prefix in (it.removesuffix(b"id") for it in self._bull_counters[database]):
-                name = prefix.split(b":")[-2].decode(errors="replace")
-                lists = (prefix + b"wait", prefix + b"paused")
-                queues.append(_Queue(database, BULL, name, lists, prefix, name))
+            keys = (key for it in MARKER_PATTERNS for key in self._scan(connection, database, it))
+            found = {it for it in known if it.database == database}
+            found.update(filter(None, (marked_queue(database, it) for it in keys)))
+            candidates = sorted(found)[:MAX_REGISTRIES]
+            replies = connection.pipeline([_existence_test(it) for it in candidates])
+            queues += (
+                it
+                for it, reply in zip(candidates, replies, strict=True)
+                if isinstance(reply, int) and (reply or it.system != BULL)
+            )
+        self._unregistered_queues = queues
         return queues
 
-    def _search(self, connection: RedisConnection) -> list[_Queue]:
+    def _search(self, connection: RedisConnection) -> list[StoredQueue]:
         info = connection.info()
         self._databases = () if info.is_replica else info.databases[:MAX_DATABASES]
-        queues: set[_Queue] = set()
+        queues: set[StoredQueue] = set()
         for database in self._databases:
             connection.call("SELECT", database)
             for key in sorted(self._find_registries(connection, database)):
-                queues.update(_queues_in(database, key, connection.call("SMEMBERS", key)))
+                queues.update(registered_queues(database, key, connection.call("SMEMBERS", key)))
         return sorted(queues)[:MAX_QUEUES]
 
     def _find_registries(self, connection: RedisConnection, database: int) -> set[bytes]:
-        keys = {*_USUAL_REGISTRIES, *self._registries.get(database, ())}
-        for pattern in _PATTERNS:
+        keys = {*USUAL_REGISTRIES, *self._registries.get(database, ())}
+        for pattern in REGISTRY_PATTERNS:
             keys.update(self._scan(connection, database, pattern))
         # Celery's remote control and events use exchanges too, but these carry no jobs.
         candidates = [it for it in keys if not it.endswith((b".pidbox", b"celeryev"))]
@@ -203,7 +184,7 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
         self._cursors[database, pattern] = cursor
 
     def _measure(
-        self, connection: RedisConnection, queues: Sequence[_Queue]
+        self, connection: RedisConnection, queues: Sequence[StoredQueue]
     ) -> Iterator[QueueReading]:
         database = queues[0].database
         connection.call("SELECT", database)
@@ -227,8 +208,8 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
             )
 
 
-def _by_database(queues: Sequence[_Queue]) -> list[list[_Queue]]:
-    groups: defaultdict[int, list[_Queue]] = defaultdict(list)
+def _by_database(queues: Sequence[StoredQueue]) -> list[list[StoredQueue]]:
+    groups: defaultdict[int, list[StoredQueue]] = defaultdict(list)
     for it in queues:
         groups[it.database].append(it)
     return list(groups.values())
@@ -254,6 +235,11 @@ def _clients(
     ]
 
 
+def _existence_test(queue: StoredQueue) -> Command:
+    """Bull keeps its counter of job ids. Huey's priority queue is no list, and fails this test."""
+    return ("EXISTS", queue.prefix + b"id") if queue.system == BULL else ("LLEN", queue.keys[0])
+
+
 def _checksum(job: bytes | None) -> int:
     return zlib.crc32(job or b"")
 
@@ -262,22 +248,3 @@ def _raise_denial(replies: Sequence[object]) -> None:
     for it in replies:
         if isinstance(it, AccessDeniedError):
             raise it
-
-
-def _queues_in(database: int, registry: bytes, members: Sequence[bytes]) -> Iterator[_Queue]:
-    """Yield the job queues that are listed in a Redis set. The set's key may start with an application's prefix."""
-    for member in members:
-        if _CELERY_BINDING in registry:
-            system, name = CELERY, member.rpartition(_CELERY_SEPARATOR)[2]
-            prefix = registry.partition(_CELERY_BINDING)[0]
-            keys = tuple(prefix + name + it for it in _CELERY_PRIORITIES)
-        elif registry.endswith(b"rq:queues"):
-            system, prefix, name = RQ, b"", member.removeprefix(b"rq:queue:")
-            keys = (member,)
-        elif registry.endswith(b"resque:queues"):
-            continue  # Resque uses Sidekiq's key names, but takes jobs from the other end.
-        else:
-            system, prefix, name = SIDEKIQ, registry.removesuffix(b"queues"), member
-            keys = (prefix + b"queue:" + name,)
-        whole, plain = (it[:100].decode(errors="replace") for it in (prefix + name, name))
-        yield _Queue(database, system, whole, keys, prefix, plain)

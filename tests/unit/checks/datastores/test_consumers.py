@@ -83,7 +83,11 @@ def test_two_readings_are_enough_for_a_visible_cause(worker, severity):
         ("/v/bin/celery -A worker beat", ("Celery", (), True)),
         ("/v/bin/rq worker -u redis://db --with-scheduler a b", ("RQ", ("a", "b"), False)),
         ("bundle exec sidekiq -q a,2 -q b", ("Sidekiq", ("a", "b"), False)),
+        ("/v/bin/dramatiq app -Q a b --processes 2", ("Dramatiq", ("a", "b"), False)),
+        ("python manage.py rundramatiq", ("Dramatiq", (), False)),
+        ("python /v/bin/huey_consumer.py app.huey -w 2", ("Huey", (), False)),
         ("/v/bin/celery -A app flower", None),
+        ("/opt/dramatiq/bin/python producer.py", None),
     ],
 )
 def test_a_command_names_its_queues(line, expected):
@@ -177,3 +181,17 @@ def test_no_restart_is_offered_for_a_job_that_waits_for_a_server(worker, restart
     found = stall(QueueHistory(), worker, 200)
     assert found.severity is CRITICAL
     assert stalled_worker(found.check, found.service, found.affected) == restarted
+
+
+@pytest.mark.parametrize(
+    ("end", "unfinished"),
+    [
+        ("Scheduler:Checking periodic tasks", ("app.export",)),
+        ("app.export: {} 2 retries executed in 0.1s", ()),
+        ("Unhandled exception in task {}.", ()),
+    ],
+)
+def test_the_log_of_huey_shows_its_running_job(end, unfinished):
+    job = "5362af01-1f0a-4ff4-8938-24fd739e0409"
+    lines = [f"INFO:huey:Worker-1:Executing app.export: {job} 2 retries", end.format(job)]
+    assert parse_task_log([(1, it) for it in lines], 0, 2).unfinished == unfinished

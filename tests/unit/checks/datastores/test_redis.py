@@ -2,6 +2,7 @@
 
 import sys
 import threading
+import time
 from contextlib import ExitStack, closing, suppress
 
 import pytest
@@ -13,6 +14,7 @@ from engine.checks.model import FindingSeverity
 from tests.unit.checks.datastores.servers import Monitor, free_port, redis, running, until
 
 pytestmark = pytest.mark.fleet
+IDLE = [sys.executable, "-c", "import time; time.sleep(600)"]
 
 
 @pytest.fixture
@@ -171,10 +173,9 @@ def test_a_single_run_is_replayed_without_passwords_and_jobs(server, client, tmp
 
 
 def test_two_systems_in_one_database_have_their_own_workers(client, monitor):
-    idle = [sys.executable, "-c", "import time; time.sleep(600)"]
     with (
-        running([*idle, "celery", "worker", "-Q", "mail"]) as celery,
-        running([*idle, "rq", "worker"]) as rq,
+        running([*IDLE, "celery", "worker", "-Q", "mail"]) as celery,
+        running([*IDLE, "rq", "worker"]) as rq,
     ):
         monitor.services += (
             ServiceTarget(name="mailer", pids=(celery.pid,)),
@@ -191,3 +192,41 @@ def test_two_systems_in_one_database_have_their_own_workers(client, monitor):
         found = {it.object.name: it for it in monitor.replayed("Orchid")}
     assert (found["mail"].service, found["files"].service) == ("mailer", "exporter")
     assert "app.export" in found["files"].summary
+
+
+def grow(monitor, push):
+    """Add a job before each reading of two minutes, and return the last alert."""
+    for number in range(24):
+        push(f"job-{number}")
+        found = monitor.alerts()
+    (finding,) = found
+    return finding
+
+
+def test_a_huey_worker_that_takes_no_job_is_busy_until_it_has_ended(client, monitor):
+    client.zadd("huey.redis.ranked", {"a": 1})
+    with running([*IDLE, "manage.py", "run_huey"]) as huey:
+        monitor.services += (ServiceTarget(name="tasks", pids=(huey.pid,), calls=("db",)),)
+        found = grow(monitor, lambda it: client.lpush("huey.redis.shop", it))
+        assert (found.check, found.service) == ("queue.busy_consumer", "tasks")
+        assert found.severity is FindingSeverity.WARNING
+    found = grow(monitor, lambda it: client.lpush("huey.redis.shop", it))
+    assert (found.object.name, found.severity) == ("shop", FindingSeverity.CRITICAL)
+    assert "tasks is not running" in found.summary
+
+
+def test_a_dramatiq_job_is_named_without_its_arguments(client, monitor):
+    def push(job):
+        client.hset("dramatiq:mail.msgs", job, '{"actor_name": "send", "args": ["Orchid"]}')
+        client.rpush("dramatiq:mail", job)
+
+    with running([*IDLE, "/venv/bin/dramatiq", "app"]) as worker:
+        monitor.services += (ServiceTarget(name="tasks", pids=(worker.pid,), calls=("db",)),)
+        found = grow(monitor, push)
+        assert (found.check, found.service) == ("queue.stuck_consumer", "tasks")
+        client.zadd("dramatiq:__heartbeats__", {"w": round(1_000 * time.time())})
+        client.sadd("dramatiq:__acks__.w.mail", client.lpop("dramatiq:mail"))
+        assert "busy with send." in grow(monitor, push).summary
+        assert [it.service for it in monitor.replayed("Orchid") if "send" in it.summary] == [
+            "tasks"
+        ]
