@@ -419,10 +419,9 @@ def _fleet_name(services: Sequence["DiscoveredService"]) -> str:
 
 def _job_lines() -> list[str]:
     from engine.telemetry.log_redaction import printable
-    from engine.work.read.jobs import JobReader
+    from engine.work.read.jobs import own_jobs
 
-    readings, gaps = JobReader().read((), time.time_ns() // 1_000_000, frozenset())
-    jobs = (it.job for it in readings if not it.job.is_packaged)
+    jobs, gaps = own_jobs()
     lines = [printable(f"  {it.name}  ({it.schedule}; {it.origin})") for it in jobs]
     lines += (f"  not checked: the jobs of {name} ({why})" for name, why in gaps.items())
     return ["scheduled jobs, which are monitored but never run:", *lines, ""] if lines else []

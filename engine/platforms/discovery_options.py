@@ -55,3 +55,5 @@ class DiscoveryOptions(msgspec.Struct, frozen=True):
     """The Kubernetes namespaces to search. If empty, all readable ones are searched."""
     prometheus_access: PrometheusAccess = PrometheusAccess()
     """Sent only to the server in ``prometheus``."""
+    with_schedulers: bool = False
+    """Whether a daemon that starts scheduled jobs counts as a service."""

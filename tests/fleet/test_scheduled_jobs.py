@@ -5,6 +5,7 @@ import lzma
 import os
 import sys
 import time
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -93,3 +94,20 @@ def test_each_job_is_explained_without_history_and_the_result_replays(tmp_path):
         assert b"made-up-4471" not in lzma.decompress(recording.read_bytes())
         replayed = inspect("--replay", str(recording))
         assert [it["state"] for it in replayed["work"]] == [it["state"] for it in found["work"]]
+
+
+def test_a_machine_with_only_cron_jobs_connects_with_its_daemon_as_the_service(tmp_path):
+    start = r"""
+    cp "$1/usr/sbin/cron" /usr/sbin/; mkdir -p /etc/cron.d /var/spool/cron/crontabs; rm -f /etc/cron.d/* /var/spool/cron/crontabs/*
+    printf '[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/usr/sbin/cron -f\n' >/etc/systemd/system/cron.service
+    echo '0 3 * * * root /bin/true' >/etc/cron.d/backup
+    mkdir -p /etc/systemd/system-generators; ln -s /dev/null /etc/systemd/system-generators/postgresql-generator
+    ip link set lo up; systemctl daemon-reload; systemctl start cron
+    """
+    settings = tmp_path / "settings.toml"
+    with systemd_machine(tmp_path) as machine:
+        machine.run("sh", "-ec", start, "sh", str(CRON))
+        command = (sys.executable, str(REPOSITORY / "main.py"), "connect", str(settings))
+        printed = machine.run(*command, "--yes", "--no-start")
+    assert "/etc/cron.d/backup:1" in printed
+    assert [it["name"] for it in tomllib.loads(settings.read_text())["service"]] == ["cron"]

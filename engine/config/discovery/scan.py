@@ -104,7 +104,10 @@ async def discover_services(
         from_metrics: Whether to take the services from Prometheus if no orchestrator has any.
         sites: The settings of the sites' probes.
     """
-    listed = await with_listeners(await list_services(where, tell))
+    listed = await list_services(where, tell)
+    if not listed and not from_metrics:
+        listed = await _schedulers(where, configured, tell)
+    listed = await with_listeners(listed)
     mapped = await _map_services(await asyncio.to_thread(with_http_ports, listed), sites)
     services, known, metrics = mapped.services, mapped.calls, Metrics(where.prometheus)
     asks = "prometheus" in where.tools
@@ -126,6 +129,26 @@ async def discover_services(
     if from_metrics and not services and not configured:
         services = _services_in(metrics)
     return ScanResult(services, known, metrics, promise, mapped.system_map, mapped.sites)
+
+
+async def _schedulers(
+    where: DiscoveryOptions,
+    configured: Sequence[DiscoveredService],
+    tell: Callable[[DiscoveryResult], None],
+) -> tuple[DiscoveredService, ...]:
+    """Return the schedulers of a machine that runs only jobs, because a fleet needs one service."""
+    from engine.work.read.jobs import own_jobs
+
+    tools = tuple(it for it in await local_platforms() if it in where.tools)
+    if not tools or not (await asyncio.to_thread(own_jobs))[0]:
+        return ()
+    wider = msgspec.structs.replace(where, tools=tools, with_schedulers=True)
+    names = {it.name for it in configured}
+    found = await list_services(wider, lambda _: None)
+    found = tuple(it for it in found if not names or internal_name(it.name) in names)
+    for it in found:
+        tell(DiscoveryResult(it.place, True, f"{it.name}, which starts this machine's jobs"))
+    return found
 
 
 def _services_in(metrics: Metrics) -> tuple[DiscoveredService, ...]:

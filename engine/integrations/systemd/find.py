@@ -33,7 +33,7 @@ def questions(
     _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: for the system's systemd, this user's and, for root, all users'."""
-    facts_of = partial(_facts, HostSockets(), "pm2" in _where.tools)
+    facts_of = partial(_facts, HostSockets(), _where)
     found: list[Awaitable[DiscoveryResult]] = [_units(partial(facts_of, None))]
     if _has_systemd(tools.runtime_directory()):
         found.append(_user_units("", partial(facts_of, identity.own_uid())))
@@ -49,18 +49,20 @@ def _has_systemd(runtime_directory: str) -> bool:
     return files.exists(f"{runtime_directory}/systemd/private", follow=False)
 
 
-def _facts(sockets: HostSockets, finds_pm2: bool, uid: int | None, unit: Unit) -> UnitFacts:
+def _facts(sockets: HostSockets, where: DiscoveryOptions, uid: int | None, unit: Unit) -> UnitFacts:
     """Inspect a unit of the user ``uid``, or of the system if that is None."""
     members = processes_in(unit.get("ControlGroup", ""))
     mains = inventory.main_pid_of(unit) or [it.pid for it in main_processes(members)]
     pm2_home, _, pid_file = unit.get("PIDFile", "").rpartition("/")
+    is_pm2 = "pm2" in where.tools and pid_file == "pm2.pid"
     return UnitFacts(
         pids=tuple(it for it in mains if may_report(uid or 0, it)),
         sockets=sockets.use_of(members or mains),
         package=package_of(definition_of(unit)),
         is_hidden=bool(identity.own_uid() and members and not proc_link(members[0], "exe")),
-        is_manager=finds_pm2 and pid_file == "pm2.pid" and files.is_accessible(pm2_home, os.W_OK),
+        is_manager=is_pm2 and files.is_accessible(pm2_home, os.W_OK),
         is_user_unit=uid is not None,
+        with_schedulers=where.with_schedulers,
     )
 
 

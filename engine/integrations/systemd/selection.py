@@ -25,6 +25,7 @@ LAUNCHERS = re.compile(
     r"sshd?|dropbear|crond?|cronie|anacron|atd|rc-local|cloud-final|(?:serial-|console-)?getty"
 )
 """Units that start other people's programs and do not manage them."""
+_SCHEDULERS = re.compile(r"crond?|cronie")
 _MANAGERS = re.compile(
     r"docker|containerd|podman|crio|supervisord?|kubelet|k3s(?:-agent)?|rke2-(?:agent|server)"
 )
@@ -65,6 +66,8 @@ class UnitFacts(msgspec.Struct, frozen=True, kw_only=True):
     """Whether this user may not see the sockets of its processes."""
     is_manager: bool = False
     is_user_unit: bool = False
+    with_schedulers: bool = False
+    """Whether a running scheduler counts as a service."""
 
 
 def stem_of(name: str) -> str:
@@ -84,6 +87,8 @@ def reason_to_omit(unit: Unit, facts: UnitFacts) -> str:
         return PRODUCT
     if facts.is_manager or _MANAGERS.fullmatch(stem):
         return MANAGER
+    if facts.with_schedulers and facts.pids and _SCHEDULERS.fullmatch(stem):
+        return ""
     is_named = LAUNCHERS.fullmatch(stem) or _SYSTEM_AGENTS.fullmatch(stem)
     if is_named or (is_packaged and _is_operating_system(unit, facts)):
         return OPERATING_SYSTEM

@@ -10,11 +10,12 @@ from functools import lru_cache
 from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
+from engine.host import clock
 from engine.host.readings import reading
 from engine.telemetry.log_redaction import redact_example
 from engine.walk.errors import MAX_LINE_CHARS
 from engine.work.jobs import MIN_OVERRUN_MS
-from engine.work.model import JOB_SOURCES, MAX_JOBS, JobDefinition, JobReading, JobRun
+from engine.work.model import JOB_SOURCES, MAX_JOBS, JobDefinition, JobReading, JobRun, ScheduledJob
 from engine.work.read.job_files import JobFiles
 from engine.work.read.waits import activity_of, read_wait
 
@@ -102,6 +103,12 @@ class JobReader:
         if now_ms - run.started_ms >= MIN_OVERRUN_MS:
             wait = read_wait(ServiceTarget(name=job.origin, pids=(run.pid,), is_job=True), services)
         return replace(known.reading, wait=wait, activity=activity_of([run.pid]))
+
+
+def own_jobs() -> tuple[list[ScheduledJob], dict[str, str]]:
+    """Return the jobs that no package has installed, and why some schedulers' jobs are missing."""
+    readings, gaps = JobReader().read((), round(1_000 * clock.time_s()), frozenset())
+    return [it.job for it in readings if not it.job.is_packaged], gaps
 
 
 def _priority(definition: JobDefinition) -> tuple[bool, bool]:
