@@ -39,7 +39,7 @@ JOB_UNFINISHED = _job_check(
     "A scheduled job does not finish",
     "The finding is a warning if a run lasts for two periods or six hours, and three times as long "
     "as earlier runs. It is critical if the run is then blocked for 3 minutes "
-    "(10 by a monitored service), or idle for 30.",
+    "(10 by a monitored service without a blocking lock), or idle for 30.",
 )
 JOB_OUTPUT = _job_check(
     "output",
@@ -52,8 +52,8 @@ WORKER_STALLED = Check(
     title="A worker makes no progress",
     why="Background work is not done, although the worker's process is running.",
     condition="The finding is critical if a regular log line is missing for 45 s and four times its "
-    "usual gap, and the worker waits for a monitored service, logs errors instead, or has been silent since its server "
-    "restarted. A new kind of pause in a steady rhythm is a warning.",
+    "usual gap, and the worker waits for a monitored service, logs errors instead, has been silent since its server "
+    "restarted, or has a message broker to which a service with the same rhythm keeps sending. A new kind of pause in a steady rhythm is a warning.",
     unit="seconds",
     permission="root",
     role=CheckRole.SYMPTOM,

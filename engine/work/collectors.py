@@ -1,11 +1,12 @@
 """The collectors of scheduled jobs and of the progress of workers."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.datastores.locks import BLOCKED
 from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CheckReport, CheckRole, CollectorStatus, FindingSeverity
 from engine.checks.registry import CHECKS
@@ -16,6 +17,7 @@ from engine.topology.model import SystemMap
 from engine.walk.model import WalkedService
 from engine.work.jobs import JobMemory, judge_job
 from engine.work.read.jobs import JobReader
+from engine.work.read.publishers import MESSAGE_BROKER_PORTS
 from engine.work.read.workers import read_situation, read_worker_log
 from engine.work.workers import (
     DAY_MS,
@@ -38,7 +40,7 @@ def work_collectors(
     services: Services, report: Callable[[], CheckReport], state_dir: Path | None
 ) -> Iterator[Collector]:
     """Yield both collectors. The two functions are called only in the event loop."""
-    yield JobCollector(services, state_dir)
+    yield JobCollector(services, report, state_dir)
     yield WorkerCollector(services, report, state_dir)
 
 
@@ -48,17 +50,22 @@ class JobCollector(Collector):
     name = "scheduled jobs"
     checks = tuple(it.id for it in JOB_CHECKS)
     interval_s, deep_interval_s, idle_interval_s, timeout_s = 10.0, 5.0, 20.0, 30.0
-    is_expensive = True
+    is_expensive = runs_last = True
 
-    def __init__(self, services: Services, state_dir: Path | None) -> None:
-        self._services, self._reader = services, JobReader()
+    def __init__(
+        self, services: Services, report: Callable[[], CheckReport], state_dir: Path | None
+    ) -> None:
+        self._services, self._read_report, self._reader = services, report, JobReader()
+        self._blockers: dict[str, str] = {}
         self._stored = StoredValue(state_dir, "jobs.json", dict[str, JobMemory])
         self._memory: dict[str, JobMemory] | None = None
         self._units: dict[str, str] = {}
         self._failing = frozenset[str]()
 
     def prepare(self) -> None:
-        """Take the names under which jobs are monitored as services."""
+        """Take the names under which jobs are monitored as services, and the stores' locks."""
+        locks = (it for it in reversed(self._read_report().findings) if it.check == BLOCKED.id)
+        self._blockers = {it.service: it.summary for it in locks}
         self._units = {it.unit: it.name for it in self._services() if it.unit}
 
     def collect(self, context: CheckContext) -> CollectorResult:
@@ -70,7 +77,7 @@ class JobCollector(Collector):
         known = self._stored.load() if self._memory is None else self._memory
         verdicts = {
             it.job.name: judge_job(
-                it,
+                replace(it, blocker=self._blockers.get(it.wait.service, "")) if it.wait else it,
                 known.get(it.job.name, JobMemory()),
                 context.now_ms,
                 self._units.get(it.job.unit, ""),
@@ -94,7 +101,7 @@ class JobCollector(Collector):
 
 
 class WorkerCollector(Collector):
-    """Checks the progress of the long-running services that accept no connections."""
+    """Checks the progress of the long-running services that serve no requests."""
 
     name = "progress of workers"
     checks = tuple(it.id for it in WORKER_CHECKS)
@@ -126,8 +133,11 @@ class WorkerCollector(Collector):
         self._verdicts = {key: it for key, it in self._verdicts.items() if key in workers}
         self._read_ms = {key: self._read_ms.get(key, 0) for key in workers}
         try:
-            for name in self._due(context)[:MAX_LOGS_PER_RUN]:
-                verdict = self._judge(workers[name], memory.get(name, WorkerMemory()), context)
+            due = self._due(context)[:MAX_LOGS_PER_RUN]
+            # A verdict can rest on the log of another worker.
+            unread = {it: self._read_log(workers[it], memory, context.now_ms) for it in due}
+            for name in due:
+                verdict = self._judge(name, memory, unread[name], context)
                 self._verdicts[name], memory[name] = verdict, verdict.memory
         except NotRecordedError:
             return _NOT_RECORDED
@@ -169,22 +179,35 @@ class WorkerCollector(Collector):
 
         return sorted(filter(is_due, self._read_ms), key=self._read_ms.__getitem__)
 
-    def _judge(
-        self, service: WalkedService, memory: WorkerMemory, context: CheckContext
-    ) -> WorkerVerdict:
-        name, now_ms = service.name, context.now_ms
+    def _read_log(
+        self, service: WalkedService, memories: dict[str, WorkerMemory], now_ms: int
+    ) -> str:
+        """Add a worker's new lines to its memory. Return why there are none, if that is a problem."""
+        name = service.name
         log = read_worker_log(service, min(max(self._read_ms[name], now_ms - DAY_MS), now_ms))
         self._read_ms[name] = now_ms
-        if log.unread and not log.lines:
-            detail = f"progress not checked: {log.unread}"
+        known, unread = memories.get(name, WorkerMemory()), "" if log.lines else log.unread
+        memories[name] = known if unread else with_log(known, log, now_ms)
+        return unread
+
+    def _judge(
+        self, name: str, memories: Mapping[str, WorkerMemory], unread: str, context: CheckContext
+    ) -> WorkerVerdict:
+        memory, situation, now_ms = memories[name], WorkerSituation(), context.now_ms
+        if unread:
+            detail = f"progress not checked: {unread}"
             return WorkerVerdict(
                 memory, WorkHealth(name, WorkKind.WORKER, detail=detail, service=name)
             )
-        memory, situation = with_log(memory, log, now_ms), WorkerSituation()
         if memory.overdue(now_ms, 0.5) and (target := context.service(name)):
             mapped = (it.callee for it in context.system_map.connections if it.caller == name)
             target = replace(target, calls=(*target.calls, *mapped))
-            situation = read_situation(target, context.services)._replace(
+            situation = read_situation(target, context.services)
+            situation = situation._replace(
+                publishers=tuple(
+                    it._replace(gaps_ms=memories.get(it.name, WorkerMemory()).timely_gaps(now_ms))
+                    for it in situation.publishers
+                ),
                 excuse=self._excuse(target),
                 has_queue=any(name in it.consumers for it in self._report.work),
             )
@@ -207,4 +230,16 @@ def _is_worker(service: WalkedService, system_map: SystemMap) -> bool:
     mapped = next((it for it in system_map.services if it.name == service.name), None)
     is_called = any(it.callee == service.name for it in system_map.connections)
     is_other = service.is_job or service.is_store or service.is_remote or is_called
-    return bool(service.pids) and not is_other and mapped is not None and not mapped.listeners
+    if not service.pids or is_other or mapped is None:
+        return False
+    return not mapped.listeners or _is_subscriber(service.name, system_map)
+
+
+def _is_subscriber(name: str, system_map: SystemMap) -> bool:
+    """Check whether a service uses a message broker and serves no site. Its port may be for metrics."""
+    callees = {it.callee for it in system_map.connections if it.caller == name}
+    ports = {at.port for it in system_map.externals if it.name in callees for at in it.addresses}
+    for it in system_map.services:
+        ports.update(at.address.port for at in it.listeners if it.name in callees)
+    is_routed = any(name in (it.proxy, *it.callees) for it in system_map.sites)
+    return not is_routed and not ports.isdisjoint(MESSAGE_BROKER_PORTS)

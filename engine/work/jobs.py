@@ -166,9 +166,11 @@ def _unfinished(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem
         return None
     idle_ms = now_ms - memory.activity[1]
     # A long query looks the same as a server that hangs.
-    is_blocked = wait is not None and idle_ms >= (QUERY_MS if wait.service else BLOCKED_MS)
+    may_be_query = wait is not None and wait.service and not reading.blocker
+    is_blocked = wait is not None and idle_ms >= (QUERY_MS if may_be_query else BLOCKED_MS)
     reasons = (
         f"It {wait.clause}." if wait else "",
+        reading.blocker,
         f"It holds {reading.lock.path}." if reading.lock and reading.lock.owner else "",
         f"{len(running)} runs have piled up." if running[1:] else "",
     )

@@ -127,3 +127,5 @@ class JobReading(msgspec.Struct, frozen=True, kw_only=True):
     """What the oldest unfinished run waits for."""
     activity: int = 0
     """A number that changes while that run computes, reads or writes."""
+    blocker: str = ""
+    """A sentence on a lock that blocks queries in the data store for which it waits."""

@@ -230,3 +230,14 @@ def test_a_backup_to_a_repository_is_judged_by_the_size_that_it_reports():
     for _ in range(20):
         found = job.run(failure="", lines=("processed 1 files, 7 B in 0:00",)).finding
         assert "7 bytes instead of the usual 900" in found.summary
+
+
+@pytest.mark.parametrize(
+    ("blocker", "severity"), [("", WARNING), ("Session 7 blocks 1 query of pg_dump.", CRITICAL)]
+)
+def test_a_dump_behind_a_lock_pages_sooner_than_a_long_query(blocker, severity):
+    job, wait = Backup(), Wait("waits for a response from db", is_socket=True, service="db")
+    job.run(pid=7)
+    for after_ms in (3 * HOUR, 3 * HOUR + 240_000):
+        found = job.judge(after_ms, wait=wait, activity=1, blocker=blocker).finding
+    assert (found.severity, found.summary.endswith(blocker)) == (severity, True)
