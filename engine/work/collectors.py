@@ -1,5 +1,6 @@
 """The collectors of scheduled jobs and of the progress of workers."""
 
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -8,19 +9,28 @@ from msgspec.structs import replace
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.datastores.locks import BLOCKED
 from engine.checks.mapping.read.stored import StoredValue
-from engine.checks.model import CheckReport, CheckRole, CollectorStatus, FindingSeverity
+from engine.checks.model import (
+    CheckFinding,
+    CheckReport,
+    CheckRole,
+    CollectorStatus,
+    FindingSeverity,
+)
 from engine.checks.registry import CHECKS
 from engine.checks.work import JOB_CHECKS, WORKER_CHECKS
 from engine.host.readings import NotRecordedError
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.topology.model import SystemMap
 from engine.walk.model import WalkedService
+from engine.work.brokers import LOSSY_BROKER_PORTS, brokers_of
 from engine.work.jobs import JobMemory, judge_job
+from engine.work.model import JobReading
+from engine.work.pairing import paired_kind
 from engine.work.read.jobs import JobReader
-from engine.work.read.publishers import MESSAGE_BROKER_PORTS
 from engine.work.read.workers import read_situation, read_worker_log
 from engine.work.workers import (
     DAY_MS,
+    Partner,
     WorkerMemory,
     WorkerSituation,
     WorkerVerdict,
@@ -28,8 +38,11 @@ from engine.work.workers import (
     with_log,
 )
 
+LASTING_LOCK_MS = 30_000
 MAX_LOGS_PER_RUN = 16
 """Each log may cost a program's start. The workers of a larger machine take turns."""
+MAX_KEPT_LINES = 512
+"""The times of this many lines of each worker are compared with those of other workers."""
 QUIET_READ_MS = 60_000
 """How often a log without a regular line is read."""
 _NOT_RECORDED = CollectorResult(empty_reason="the recording is of an earlier release")
@@ -56,7 +69,7 @@ class JobCollector(Collector):
         self, services: Services, report: Callable[[], CheckReport], state_dir: Path | None
     ) -> None:
         self._services, self._read_report, self._reader = services, report, JobReader()
-        self._blockers: dict[str, str] = {}
+        self._locks: list[CheckFinding] = []
         self._stored = StoredValue(state_dir, "jobs.json", dict[str, JobMemory])
         self._memory: dict[str, JobMemory] | None = None
         self._units: dict[str, str] = {}
@@ -64,8 +77,8 @@ class JobCollector(Collector):
 
     def prepare(self) -> None:
         """Take the names under which jobs are monitored as services, and the stores' locks."""
-        locks = (it for it in reversed(self._read_report().findings) if it.check == BLOCKED.id)
-        self._blockers = {it.service: it.summary for it in locks}
+        locks = (it for it in self._read_report().findings if it.check == BLOCKED.id)
+        self._locks = list(locks)
         self._units = {it.unit: it.name for it in self._services() if it.unit}
 
     def collect(self, context: CheckContext) -> CollectorResult:
@@ -77,7 +90,7 @@ class JobCollector(Collector):
         known = self._stored.load() if self._memory is None else self._memory
         verdicts = {
             it.job.name: judge_job(
-                replace(it, blocker=self._blockers.get(it.wait.service, "")) if it.wait else it,
+                replace(it, blocker=self._blocker(it, context)) if it.wait else it,
                 known.get(it.job.name, JobMemory()),
                 context.now_ms,
                 self._units.get(it.job.unit, ""),
@@ -99,6 +112,17 @@ class JobCollector(Collector):
             empty_reason="" if verdicts else "none found",
         )
 
+    def _blocker(self, job: JobReading, context: CheckContext) -> str:
+        """Describe a lasting lock in the job's data store, unless only other services wait for it."""
+        own = {self._units.get(job.job.unit, "")}
+        found = (
+            it.summary
+            for it in self._locks
+            if job.wait and it.service == job.wait.service and own.issuperset(it.affected)
+            if context.once or context.now_ms - it.since_ms >= LASTING_LOCK_MS
+        )
+        return next(found, "")
+
 
 class WorkerCollector(Collector):
     """Checks the progress of the long-running services that serve no requests."""
@@ -118,6 +142,8 @@ class WorkerCollector(Collector):
         self._memory: dict[str, WorkerMemory] | None = None
         self._verdicts: dict[str, WorkerVerdict] = {}
         self._read_ms: dict[str, int] = {}
+        self._lines: dict[str, deque[tuple[int, int]]] = {}
+        self._partners: dict[str, Partner] = {}
 
     def prepare(self) -> None:
         """Take the services, and the results of the other checks."""
@@ -132,6 +158,8 @@ class WorkerCollector(Collector):
         }
         self._verdicts = {key: it for key, it in self._verdicts.items() if key in workers}
         self._read_ms = {key: self._read_ms.get(key, 0) for key in workers}
+        self._lines = {key: it for key, it in self._lines.items() if key in workers}
+        self._partners = {key: it for key, it in self._partners.items() if key in workers}
         try:
             due = self._due(context)[:MAX_LOGS_PER_RUN]
             # A verdict can rest on the log of another worker.
@@ -186,6 +214,9 @@ class WorkerCollector(Collector):
         name = service.name
         log = read_worker_log(service, min(max(self._read_ms[name], now_ms - DAY_MS), now_ms))
         self._read_ms[name] = now_ms
+        kept = self._lines.setdefault(name, deque(maxlen=MAX_KEPT_LINES))
+        last_ms = kept[-1][0] if kept else 0
+        kept.extend(it for it in log.lines if it[0] > last_ms)
         known, unread = memories.get(name, WorkerMemory()), "" if log.lines else log.unread
         memories[name] = known if unread else with_log(known, log, now_ms)
         return unread
@@ -202,16 +233,38 @@ class WorkerCollector(Collector):
         if memory.overdue(now_ms, 0.5) and (target := context.service(name)):
             mapped = (it.callee for it in context.system_map.connections if it.caller == name)
             target = replace(target, calls=(*target.calls, *mapped))
-            situation = read_situation(target, context.services)
-            situation = situation._replace(
-                publishers=tuple(
-                    it._replace(gaps_ms=memories.get(it.name, WorkerMemory()).timely_gaps(now_ms))
-                    for it in situation.publishers
-                ),
+            situation = read_situation(target, context.services)._replace(
+                partner=self._partner(name, memories, context),
                 excuse=self._excuse(target),
                 has_queue=any(name in it.consumers for it in self._report.work),
             )
         return judge_worker(name, memory, situation, now_ms, once=context.once)
+
+    def _partner(
+        self, name: str, memories: Mapping[str, WorkerMemory], context: CheckContext
+    ) -> Partner | None:
+        """Return the worker that shows that messages for a silent one still reach its broker."""
+        now_ms, own = context.now_ms, self._lines[name]
+        late, known = memories[name].overdue(now_ms, 0.5), self._partners.pop(name, None)
+        # With other lines, one topic may have ended, or a release may have changed the line.
+        if late is None or sum(at_ms > late.last_ms + late.gap_ms for at_ms, _ in own) > 2:
+            return None
+        if known is None or known.silent_ms != late.last_ms:
+            kinds = {kind for kind, it in memories[name].rhythms.items() if it is late}
+            times = [at_ms for at_ms, kind in own if kind in kinds]
+            brokers = brokers_of(name, context.system_map)
+            found = (
+                Partner(other, broker, kind, late.last_ms)
+                for other, lines in self._lines.items()
+                for broker in sorted(brokers and brokers & brokers_of(other, context.system_map))
+                if (kind := paired_kind(times, lines)) is not None
+            )
+            known = next(found, None)
+        if known is None or known.name not in memories:
+            return None
+        self._partners[name] = known
+        rhythm = memories[known.name].rhythms.get(known.kind)
+        return known if rhythm and now_ms - rhythm.last_ms < rhythm.limit_ms else None
 
     def _excuse(self, worker: ServiceTarget) -> str:
         for it in self._services:
@@ -232,14 +285,7 @@ def _is_worker(service: WalkedService, system_map: SystemMap) -> bool:
     is_other = service.is_job or service.is_store or service.is_remote or is_called
     if not service.pids or is_other or mapped is None:
         return False
-    return not mapped.listeners or _is_subscriber(service.name, system_map)
-
-
-def _is_subscriber(name: str, system_map: SystemMap) -> bool:
-    """Check whether a service uses a message broker and serves no site. Its port may be for metrics."""
-    callees = {it.callee for it in system_map.connections if it.caller == name}
-    ports = {at.port for it in system_map.externals if it.name in callees for at in it.addresses}
-    for it in system_map.services:
-        ports.update(at.address.port for at in it.listeners if it.name in callees)
-    is_routed = any(name in (it.proxy, *it.callees) for it in system_map.sites)
-    return not is_routed and not ports.isdisjoint(MESSAGE_BROKER_PORTS)
+    is_routed = any(service.name in (it.proxy, *it.callees) for it in system_map.sites)
+    # A subscriber may have a port for metrics.
+    may_subscribe = bool(brokers_of(service.name, system_map, LOSSY_BROKER_PORTS))
+    return not mapped.listeners or (may_subscribe and not is_routed)

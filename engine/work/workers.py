@@ -14,7 +14,6 @@ from engine.checks.work import WORKER_BLOCKED, WORKER_STALLED
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.work.jobs import HEARTBEAT_OFFER
 from engine.work.model import Wait
-from engine.work.publishers import Publisher, SentSince
 from engine.work.rhythm import MIN_SILENCE_MS, Rhythm, with_lines
 
 MIN_ERRORS, MAX_ERRORS, MAX_PAUSES = 3, 16, 16
@@ -37,6 +36,16 @@ class WorkerLog(NamedTuple):
     """Why lines may be missing."""
 
 
+class Partner(NamedTuple):
+    """Another client of a worker's broker, whose lines came with the overdue ones and go on."""
+
+    name: str
+    broker: str
+    kind: int
+    silent_ms: int
+    """The time of the worker's last line."""
+
+
 class WorkerSituation(NamedTuple):
     """What the machine shows about a worker whose lines are overdue."""
 
@@ -50,8 +59,7 @@ class WorkerSituation(NamedTuple):
     has_queue: bool = False
     """Whether the checks of its queues show if work is waiting."""
     waits_for_store: bool = False
-    publishers: tuple[Publisher, ...] = ()
-    """The services that send to its message broker."""
+    partner: Partner | None = None
 
 
 class WorkerMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -71,17 +79,11 @@ class WorkerMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     blocked_ms: int = -MIN_SILENCE_MS
     """When that sign was last seen."""
     activity: tuple[int, int] = (0, 0)
-    sent: SentSince = SentSince()
 
     @property
     def progress_ms(self) -> int:
         """The time of the last regular line."""
         return max((it.last_ms for it in self.rhythms.values() if it.is_regular), default=0)
-
-    def timely_gaps(self, now_ms: int) -> tuple[int, ...]:
-        """Return the usual gap of each regular line that is still being logged."""
-        regular = (it for it in self.rhythms.values() if it.is_regular)
-        return tuple(it.gap_ms for it in regular if 2 * (now_ms - it.last_ms) < it.limit_ms)
 
     def overdue(self, now_ms: int, share: float = 1.0) -> Rhythm | None:
         """Return the most frequent regular line that has been missing for ``share`` of its limit."""
@@ -126,9 +128,6 @@ def judge_worker(
     """Return a worker's state. With ``once``, there are no earlier readings of its processes."""
     if situation.activity != memory.activity[0]:
         memory = replace(memory, activity=(situation.activity, now_ms))
-    if (due := memory.overdue(now_ms, 0.5)) and memory.sent.silent_ms != due.last_ms:
-        sent = tuple((it.name, it.sent_bytes) for it in situation.publishers)
-        memory = replace(memory, sent=SentSince(due.last_ms, now_ms, sent))
     if (late := memory.overdue(now_ms)) is None:
         return _on_time(name, memory, now_ms, once=once)
     going = {
@@ -167,11 +166,10 @@ def judge_worker(
         )
     health = replace(health, detail=f"quiet for {quiet}; it may have nothing to do")
     is_resuming = now_ms - memory.blocked_ms < MIN_SILENCE_MS
-    active = _active_publisher(memory, late, situation, now_ms, once=once)
-    if is_resuming or not (late.is_steady or (active and active.has_rhythm(late))):
+    if is_resuming or not late.is_steady:
         return WorkerVerdict(memory, health)
     hint = f"It {situation.wait.clause}. " if situation.wait else ""
-    hint = f"It {_unfed(active)}." if active else f"{hint}It may have nothing to do."
+    hint += "It may have nothing to do."
     return WorkerVerdict(
         memory, health, _finding(name, FindingSeverity.WARNING, late, hint, now_ms)
     )
@@ -231,31 +229,12 @@ def _reason(
     for server, at_ms in situation.servers:
         if situation.started_ms < late.last_ms <= at_ms < late.last_ms + late.gap_ms + RESTART_MS:
             return f"has been silent since {server} restarted, and may not have subscribed again"
-    active = _active_publisher(memory, late, situation, now_ms, once=once)
-    is_clear = late.is_steady and not (once or _is_usual(memory, late, now_ms))
-    # With other repeated lines, one topic may have ended, or a release may have changed the line.
-    repeated = (it.last_ms for it in memory.rhythms.values() if it.gaps_ms)
-    is_clear &= 2 * (now_ms - max(repeated)) >= late.limit_ms
-    return _unfed(active) if active and is_clear and active.has_rhythm(late) else ""
-
-
-def _active_publisher(
-    memory: WorkerMemory, late: Rhythm, situation: WorkerSituation, now_ms: int, *, once: bool
-) -> Publisher | None:
-    """Return a service that has gone on sending to a silent worker's broker."""
-    active = (
-        it
-        for it in situation.publishers
-        if (it.quiet_ms <= 2 * late.gap_ms if once else memory.sent.proves(it, late, now_ms))
-    )
-    return max(active, key=lambda it: it.has_rhythm(late), default=None)
-
-
-def _unfed(publisher: Publisher) -> str:
-    return (
-        f"may have lost its subscription or its access, because {publisher.name} "
-        f"keeps sending to its broker ({publisher.broker})"
-    )
+    if (partner := situation.partner) and not _is_usual(memory, late, now_ms):
+        return (
+            f"may have lost its subscription to {partner.broker} or its access: "
+            f"{partner.name}, whose lines came with its own, goes on"
+        )
+    return ""
 
 
 def _is_usual(memory: WorkerMemory, late: Rhythm, now_ms: int) -> bool:

@@ -17,7 +17,6 @@ from engine.checks.datastores.consumers import (
     TaskLog,
     WorkerCommand,
     parse_task_log,
-    with_sole_workers,
     worker_command,
 )
 from engine.checks.datastores.queue_history import QueueHistory
@@ -133,7 +132,6 @@ class ConsumerReader:
                 )
             if found and found[0].system not in self._generic:
                 self._commands[name] = min(found, key=lambda it: (it.is_scheduler, not it.queues))
-        self._commands = with_sole_workers(self._commands)
         return self._commands
 
     def expected(self, queue: QueueReading, name: str, system: str) -> QueueReading:

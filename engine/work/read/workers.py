@@ -8,8 +8,8 @@ from engine.telemetry.levels import find_level
 from engine.walk.errors import MAX_LINE_CHARS, decisive_error, quoted
 from engine.walk.model import WalkedService
 from engine.walk.read.logs import ServiceLogs
+from engine.work.brokers import MESSAGE_BROKER_PORTS
 from engine.work.log_lines import error_in, is_error, is_trace
-from engine.work.read.publishers import MESSAGE_BROKER_PORTS, read_publishers
 from engine.work.read.waits import activity_of, read_wait, started_ms
 from engine.work.rhythm import kind_of
 from engine.work.workers import WorkerLog, WorkerSituation
@@ -56,7 +56,6 @@ def read_situation(worker: ServiceTarget, services: Sequence[ServiceTarget], /) 
         wait=wait,
         activity=activity_of(worker.pids),
         servers=tuple((it.name, started_ms(pid)) for it in called for pid in it.pids[:1]),
-        publishers=tuple(read_publishers(worker, services)),
         waits_for_store=(wait is not None and wait.port in _BROKER_PORTS)
         or any(wait and it.name == wait.service and it.kind != "http" for it in services),
     )

@@ -5,7 +5,6 @@ import pytest
 from engine.checks.model import FindingSeverity
 from engine.topology.health import Availability
 from engine.work.model import Wait
-from engine.work.publishers import Publisher
 from engine.work.rhythm import kind_of
 from engine.work.workers import WorkerLog, WorkerMemory, WorkerSituation, judge_worker, with_log
 
@@ -29,7 +28,6 @@ class Worker:
             self.memory, self.health, finding = judge_worker(
                 "w", with_log(self.memory, log, self.now), WorkerSituation(**situation), self.now
             )
-            self.finding = finding
             found |= {finding.severity} if finding else set()
         return found
 
@@ -92,29 +90,3 @@ def test_a_stall_does_not_end_because_a_parent_process_stirs():
     worker = Worker()
     worker.spend(60, wait=API)
     assert worker.spend(10, wait=API, activity=1) == {CRITICAL}
-
-
-@pytest.mark.parametrize(
-    ("bytes_per_reading", "gap_ms", "severity", "words"),
-    [
-        (80, 10_000, CRITICAL, "meter keeps sending"),
-        (80, 1_000, WARNING, "meter keeps sending"),
-        (2, 10_000, WARNING, "nothing to do"),
-    ],
-)
-def test_a_silent_subscriber_pages_only_if_its_publisher_goes_on(
-    bytes_per_reading, gap_ms, severity, words
-):
-    worker, found = Worker(), set()
-    for step in range(90):
-        publisher = Publisher("meter", "127.0.0.1:1883", step * bytes_per_reading, 0, (gap_ms,))
-        found |= worker.spend(10, publishers=(publisher,))
-    assert max(found) is severity
-    assert words in worker.finding.summary
-
-
-def test_a_subscriber_that_logs_another_line_after_a_release_pages_nobody():
-    worker = Worker()
-    for step in range(20):
-        publisher = Publisher("meter", "127.0.0.1:1883", step * 80, 0, (10_000,))
-        assert CRITICAL not in worker.spend(10, kinds=[2], publishers=(publisher,))
