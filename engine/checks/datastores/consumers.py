@@ -5,7 +5,7 @@ A job is known only by its task's name. Its arguments are never kept.
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -39,7 +39,7 @@ _STARTED = re.compile(
 )
 _ENDED = re.compile(
     r"\[([\w-]+)\] (?:succeeded|raised|retry|ignored)|Job OK \(([\w-]+)\)"
-    r"|: ([\da-f-]{36})\b.{0,200} executed in "
+    r"|: ([\da-f-]{36})\b.* executed in "
     r"|(?:Task|exception in task) ([\da-f-]{36})(?:\.| timed out| rate-limited| not run| raised)"
 )
 _CRASHED = re.compile(
@@ -58,13 +58,10 @@ class WorkerCommand(NamedTuple):
     """Whether it only sends jobs."""
     helpers: int = 0
     """The number of its child processes that run no jobs."""
-    takes_all: bool = False
-    """Whether it takes every queue of its system."""
 
     def takes(self, queue: str) -> bool:
         """Check whether the command names ``queue``, or takes it by default."""
-        default = "celery" if self.system == CELERY else "default"
-        return self.takes_all or queue in (self.queues or (default,))
+        return queue in (self.queues or ("celery" if self.system == CELERY else "default",))
 
 
 class PoisonTask(NamedTuple):
@@ -125,19 +122,9 @@ def worker_command(words: Sequence[str]) -> WorkerCommand | None:
     if _SIDEKIQ.search(line):
         return WorkerCommand(SIDEKIQ, tuple(re.findall(r" (?:-q|--queue)[ =]([\w.:-]+)", line)))
     if _DRAMATIQ.search(line):
-        listed = re.search(r" (?:-Q|--queues)((?: \w[\w.-]*)+)", line)
+        listed = re.search(r" (?:-Q|--queues)[ =]?((?:\w[\w.-]* ?)+)", line)
         return WorkerCommand(DRAMATIQ, tuple(listed[1].split()) if listed else ())
     return WorkerCommand(HUEY) if _HUEY.search(line) else None
-
-
-def with_sole_workers(commands: Mapping[str, WorkerCommand]) -> dict[str, WorkerCommand]:
-    """Give all queues of Huey or Dramatiq to its only worker. They have no default queue."""
-    counts = Counter(it.system for it in commands.values())
-    sole = {it for it in (HUEY, DRAMATIQ) if counts[it] == 1}
-    return {
-        name: it._replace(takes_all=it.system in sole and not it.queues)
-        for name, it in commands.items()
-    }
 
 
 class TaskLog(NamedTuple):

@@ -62,7 +62,7 @@ class QueueHistory:
         for queue in queues[:MAX_QUEUES]:
             key = (queue.system, queue.name)
             progress = self._queues[key] = earlier.get(key) or QueueProgress(
-                queue, now_ms, active_ms=now_ms
+                queue, now_ms, active_ms=now_ms, released_ms=now_ms
             )
             progress.advance(queue, now_ms)
             severity = progress.first_severity(now_ms) if once else progress.stall_severity(now_ms)
@@ -105,6 +105,14 @@ def _health(
         )
     elif queue.length and not (queue.consumers or progress.was_consumed):
         state, detail = Availability.UNKNOWN, "no consumer is known"
+    elif queue.length and not queue.has_counter:
+        state, detail = (
+            Availability.UNKNOWN,
+            "progress not checked: the broker counts no deliveries",
+        )
+    elif (held_ms := now_ms - max(progress.released_ms, progress.succeeded_ms)) >= HUNG_MS:
+        state = Availability.UNKNOWN
+        detail += f"; no job was seen to finish for {duration(held_ms)}"
     # Sidekiq reports its jobs only with a heartbeat, so it may have taken one since.
     is_stale = (
         queue.system == SIDEKIQ

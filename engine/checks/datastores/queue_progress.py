@@ -55,6 +55,8 @@ class QueueProgress:
     succeeded_ms: int = 0
     idle_ms: int = 0
     busy_ms: int = -NEXT_JOB_MS
+    released_ms: int = 0
+    """When a job that its consumers held was last seen to be gone."""
     active_ms: int = 0
     """When the consumers' jobs last did anything."""
     redelivered: list[tuple[int, int]] = field(default_factory=list[tuple[int, int]])
@@ -69,6 +71,11 @@ class QueueProgress:
             self.busy_ms = now_ms
         else:
             self.idle_ms = now_ms
+        held, before = (
+            {*(it.held or ()), *(at.checksum for at in it.reserved)} for it in (queue, self.last)
+        )
+        if not (held and before and held >= before):
+            self.released_ms = now_ms
         if [it.activity for it in queue.workers] != [it.activity for it in self.last.workers]:
             self.active_ms = now_ms
             # Short jobs come and go between two readings.
@@ -113,7 +120,8 @@ class QueueProgress:
         if (has_moved and (self.last.length or not queue.length)) or (
             self.last.held and queue.held == ()
         ):
-            self.succeeded_ms = self.succeeded_ms if queue.is_abandoned else now_ms
+            is_seen = queue.has_counter or queue.length < self.last.length
+            self.succeeded_ms = now_ms if is_seen and not queue.is_abandoned else self.succeeded_ms
         # A queue with a fast consumer is empty at every reading.
         self.was_consumed |= not queue.length and bool(queue.consumers or queue.consumer_count)
         self.was_consumed |= bool(queue.workers) and not queue.is_guess
@@ -156,4 +164,5 @@ class QueueProgress:
             return FindingSeverity.CRITICAL if still_ms >= CRITICAL_MS else FindingSeverity.WARNING
         is_long = still_ms >= IDLE_WARNING_MS and (self.was_consumed or is_growing)
         is_long |= still_ms >= CRITICAL_MS and self.was_consumed and self.last.held == ()
+        is_long |= still_ms >= CRITICAL_MS and is_growing and bool(self.last.workers)
         return FindingSeverity.WARNING if is_long else FindingSeverity.INFO

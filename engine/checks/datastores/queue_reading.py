@@ -5,7 +5,6 @@ from typing import NamedTuple
 import msgspec
 
 from engine.checks.datastores.consumers import (
-    HUEY,
     MAX_JOBS,
     UNNAMED,
     Consumer,
@@ -54,6 +53,8 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
     """The broker's running total."""
     pause: str = ""
     """A sentence on what has paused the queue."""
+    has_counter: bool = True
+    """Whether ``position`` is real. Otherwise it always changes."""
     is_limited: bool = False
     """Whether a rate limit holds the jobs back."""
 
@@ -74,7 +75,4 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
             return jobs[:MAX_JOBS]
         if self.workers and all(it.jobs is not None for it in self.workers):
             return ()
-        # Huey records no running job. Jobs wait only while each of its workers has one.
-        is_read = bool(self.consumers) and not (self.is_guess and self.is_listening)
-        is_busy = self.system == HUEY and self.length > 0 and is_read
-        return (UNNAMED,) if self.unacknowledged or is_busy else None
+        return (UNNAMED,) if self.unacknowledged else None

@@ -118,6 +118,10 @@ class _Clients(NamedTuple):
     """The queues that have a consumer with automatic acknowledgements."""
 
 
+class _Uncounted(_Deliveries):
+    """A stand-in for the counters of a queue that has none."""
+
+
 class _NodeState(msgspec.Struct):
     node: BrokerNode | None = None
     queues: list[_Queue] = []
@@ -145,7 +149,7 @@ class _LocalNode:
             self.status()
         self._is_fresh = False
         # Without a counter, a queue that has a consumer must count as moving.
-        moving = _Deliveries(ack=clock.time_ns())
+        moving = _Uncounted(ack=clock.time_ns())
         return [
             replace(it, message_stats=moving) if it.consumers and not it.message_stats else it
             for it in self._state.queues
@@ -380,6 +384,7 @@ class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
             consumer_count=queue.consumers,
             unacknowledged=queue.messages_unacknowledged,
             redeliveries=stats.redeliver,
+            has_counter=not isinstance(stats, _Uncounted),
             command=self.store.command(
                 *("list_queues", f"--vhost={queue.vhost}", "name", "messages_ready", "consumers")
             ),

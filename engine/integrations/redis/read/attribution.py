@@ -88,9 +88,11 @@ class Attribution:
             elif queue.system == BULL:
                 queue = _with_bull_records(queue, records)
             elif queue.system == DRAMATIQ:
-                held = records.dramatiq_jobs(name)
-                queue = replace(queue, reserved=held, jobs=None if held else ())
-            elif queue.system != HUEY:
+                # Its worker may also hold a job of a queue that is not known yet.
+                queue = replace(queue, reserved=records.dramatiq_jobs(name))
+            elif queue.system == HUEY:
+                queue = _with_busy_consumer(queue)
+            else:
                 workers = records.rq_workers if queue.system == RQ else records.sidekiq_workers
                 queue = self._by_registrations(queue, name, workers)
         if any(it.is_blocked and it.command in _WRITES for it in self._clients):
@@ -118,6 +120,8 @@ class Attribution:
         # The registrations of the other systems show the workers on other machines.
         remote = unknown & {""} if queue.system == CELERY else set[str]()
         found = (named & connected) | remote if named else guessed | unknown
+        if queue.system == DRAMATIQ:  # It sends and takes jobs with the same command.
+            takers = [it for it in self._clients if it.command in _SENDING[DRAMATIQ]]
         return replace(
             queue,
             consumers=tuple(sorted(found)),
@@ -162,6 +166,13 @@ class Attribution:
         if owners := (owners & local) or owners:
             return owners.pop() if len(owners) == 1 else ""
         return "" if named or (system == SIDEKIQ and not local) else None
+
+
+def _with_busy_consumer(queue: QueueReading) -> QueueReading:
+    """Huey records no running job. A connected worker that does not ask for a job has one."""
+    if not (queue.length and any(queue.consumers)) or queue.is_listening:
+        return queue
+    return replace(queue, unacknowledged=1, is_guess=len(queue.consumers) > 1)
 
 
 def _with_bull_records(queue: QueueReading, records: JobRecords) -> QueueReading:

@@ -195,3 +195,19 @@ def test_the_log_of_huey_shows_its_running_job(end, unfinished):
     job = "5362af01-1f0a-4ff4-8938-24fd739e0409"
     lines = [f"INFO:huey:Worker-1:Executing app.export: {job} 2 retries", end.format(job)]
     assert parse_task_log([(1, it) for it in lines], 0, 2).unfinished == unfinished
+
+
+@pytest.mark.parametrize(
+    ("queue", "words"),
+    [
+        (replace(MAIL, workers=(BUSY,)), "no job was seen to finish"),
+        (replace(MAIL, length=9, has_counter=False), "not checked"),
+    ],
+)
+def test_a_queue_whose_progress_is_not_seen_is_not_up(queue, words):
+    history = QueueHistory()
+    for at_ms in range(10_000, 1_000_000, 10_000):
+        moved = replace(queue, position=at_ms * (not queue.has_counter))
+        found = history.findings(STORE, [moved], at_ms)
+    (row,) = history.health(STORE, found)
+    assert (found, row.state, row.succeeded_ms, words in row.detail) == ([], "unknown", 0, True)

@@ -11,6 +11,7 @@ import redis as driver
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import FindingSeverity
+from engine.integrations.redis.read import attribution
 from tests.unit.checks.datastores.servers import Monitor, free_port, redis, running, until
 
 pytestmark = pytest.mark.fleet
@@ -203,16 +204,33 @@ def grow(monitor, push):
     return finding
 
 
-def test_a_huey_worker_that_takes_no_job_is_busy_until_it_has_ended(client, monitor):
+HUEY_CONSUMER = """
+import sys, time, redis
+link = redis.Redis("127.0.0.1", int(sys.argv[1]))
+while not link.brpop(sys.argv[2], 1): pass
+time.sleep(600)
+"""
+
+
+@pytest.mark.parametrize(
+    ("key", "check", "words"),
+    [
+        ("huey.redis.shop", "queue.busy_consumer", "is busy"),
+        ("huey.redis.other", "queue.unconsumed", "only for other queues"),
+    ],
+)
+def test_a_huey_worker_is_busy_only_if_it_asks_for_no_job(
+    server, client, monitor, monkeypatch, key, check, words
+):
+    # The monitor's clock is simulated, but the server's idle times are real.
+    monkeypatch.setattr(attribution, "LISTENING_S", 0 if key.endswith("shop") else 600)
     client.zadd("huey.redis.ranked", {"a": 1})
-    with running([*IDLE, "manage.py", "run_huey"]) as huey:
-        monitor.services += (ServiceTarget(name="tasks", pids=(huey.pid,), calls=("db",)),)
+    with running([sys.executable, "-c", HUEY_CONSUMER, str(server[1]), key, "run_huey"]) as huey:
+        until(lambda: "brpop" in {it["cmd"] for it in client.client_list()})
+        monitor.services = (ServiceTarget(name="tasks", pids=(huey.pid,)), monitor.services[0])
         found = grow(monitor, lambda it: client.lpush("huey.redis.shop", it))
-        assert (found.check, found.service) == ("queue.busy_consumer", "tasks")
-        assert found.severity is FindingSeverity.WARNING
-    found = grow(monitor, lambda it: client.lpush("huey.redis.shop", it))
-    assert (found.object.name, found.severity) == ("shop", FindingSeverity.CRITICAL)
-    assert "tasks is not running" in found.summary
+    assert (found.check, found.object.name) == (check, "shop")
+    assert (found.severity, words in found.summary) == (FindingSeverity.WARNING, True)
 
 
 def test_a_dramatiq_job_is_named_without_its_arguments(client, monitor):
@@ -220,7 +238,7 @@ def test_a_dramatiq_job_is_named_without_its_arguments(client, monitor):
         client.hset("dramatiq:mail.msgs", job, '{"actor_name": "send", "args": ["Orchid"]}')
         client.rpush("dramatiq:mail", job)
 
-    with running([*IDLE, "/venv/bin/dramatiq", "app"]) as worker:
+    with running([*IDLE, "/venv/bin/dramatiq", "app", "--queues=mail"]) as worker:
         monitor.services += (ServiceTarget(name="tasks", pids=(worker.pid,), calls=("db",)),)
         found = grow(monitor, push)
         assert (found.check, found.service) == ("queue.stuck_consumer", "tasks")
