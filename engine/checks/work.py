@@ -52,8 +52,8 @@ WORKER_STALLED = Check(
     title="A worker makes no progress",
     why="Background work is not done, although the worker's process is running.",
     condition="The finding is critical if a regular log line is missing for 45 s and four times its "
-    "usual gap, and the worker waits for a monitored service, logs errors instead, has been silent since its server "
-    "restarted, or shares a message broker with a worker whose lines came with its own and go on. A new kind of pause in a steady rhythm is a warning.",
+    "usual gap, and the worker waits for a monitored service, logs errors instead, "
+    "or shares a message broker with a worker whose lines came with its own and go on. A new kind of pause in a steady rhythm is a warning.",
     unit="seconds",
     permission="root",
     role=CheckRole.SYMPTOM,
@@ -70,7 +70,18 @@ WORKER_BLOCKED = Check(
     fault=FaultKind.HANG,
     follows=("disk.full",),
 )
-WORKER_CHECKS = (WORKER_STALLED, WORKER_BLOCKED)
+WORKER_DISCONNECTED = Check(
+    id="worker.disconnected",
+    title="A worker has been silent since its server restarted",
+    why=WORKER_STALLED.why,
+    condition="The finding is critical if a worker is as silent as for `worker.stalled`, and its "
+    "last regular line came just before a restart of a service that it calls.",
+    unit="seconds",
+    permission="root",
+    fault=FaultKind.HANG,
+    restart_helps=True,
+)
+WORKER_CHECKS = (WORKER_STALLED, WORKER_BLOCKED, WORKER_DISCONNECTED)
 JOB_CHECKS = (JOB_MISSED, JOB_FAILED, JOB_UNFINISHED, JOB_OUTPUT)
 CHECKS = (*JOB_CHECKS, *WORKER_CHECKS)
 JOB_CHECK_IDS = frozenset(it.id for it in JOB_CHECKS)

@@ -15,7 +15,7 @@ from engine.checks.sites.catalogue import (
 from engine.checks.sites.walk_causes import EXITED, NO_LISTENER, UNREACHABLE, WALK_CAUSES
 from engine.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.checks.traffic.saturation import SATURATION
-from engine.checks.work import WORKER_BLOCKED
+from engine.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS, WORKER_BLOCKED
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import FaultKind
 from engine.diagnosis.direct_causes import (
@@ -192,6 +192,19 @@ def _is_machine_cause(_subject: Candidate, other: Candidate, _evidence: Evidence
     return other.strength >= Strength.SUSPECTED and not other.service
 
 
+def _is_beside_work(ranked: Candidate, _other: Candidate, evidence: Evidence) -> bool:
+    """Check for a running suspect that the failing jobs or workers do not point to.
+
+    A shared data store logs the errors of all its clients, and a job's finding quotes its own error.
+    """
+    opening = evidence.outage.opened_by
+    if not opening or any(it.check.id not in WORK_CHECK_IDS for it in opening):
+        return False
+    workers = (it for it in opening if it.check.id not in JOB_CHECK_IDS)
+    named = {name for it in workers for name in (it.service, *it.affected)}
+    return ranked.service not in named and not evidence.service(ranked.service).was_down
+
+
 def _may_have_ended(process: Candidate, other: Candidate, evidence: Evidence) -> bool:
     """Check whether ``other`` can have made a process exit. Nothing explains a halt or a stop."""
     state, manifest = evidence.service(process.service), evidence.manifest
@@ -290,6 +303,8 @@ RULES = (
          "a check has confirmed a cause in another place"),
     Rule("machine-fault", RANKING, OUT, FINDING_MECHANISMS, _is_machine_cause,
          "the machine has a fault, which affects all its services"),
+    Rule("beside-work", RANKING, OUT, (), _is_beside_work,
+         "the evidence of the failing job or worker does not point to this service"),
     Rule("explained-walk", WALK, OUT, CHANGE + FINDING_MECHANISMS, _is_cause,
          "a change or a check's finding explains the incident"),
     Rule("outranked-walk", WALK, OUT, RANKING, _outranks_walk,

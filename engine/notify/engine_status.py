@@ -211,6 +211,9 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the failure is left to another incident."""
     recovered_ms: int = 0
     """For a probe, when it last had passed for a while. A failure before that time has ended."""
+    statement: str = ""
+    """What a check has found, if that is more than ``text``."""
+    next_command: str = ""
 
 
 class StatedCause(msgspec.Struct, frozen=True):

@@ -219,7 +219,10 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         if is_for_people and not is_explained:
             step = f"Check {failure.service} first"
             trouble = msgspec.structs.replace(trouble, do=step, ends_with_command=False)
-        title = f"New failure: {failure.text}{ALREADY_OPEN}{trouble.title}"
+        if failure.next_command and trouble.stage is NotificationStage.PEOPLE:
+            step = f"Run: {failure.next_command}"
+            trouble = msgspec.structs.replace(trouble, do=step, ends_with_command=True)
+        title = f"New failure: {failure.statement or failure.text}{ALREADY_OPEN}{trouble.title}"
         return msgspec.structs.replace(trouble, title=title)
 
     def _is_new(

@@ -16,11 +16,13 @@ _SUBSTITUTION = re.compile(r"\$\([^()\n]{0,200}\)|`[^`\n]{0,200}`")
 _ASSIGNMENT = re.compile(r"""(?<![^\s;])([A-Za-z_]\w{0,60}) ?= ?["']?([^\s;"']{1,300})""")
 _WHOLE_ASSIGNMENT = re.compile(r"""(?<![\w-])[\w-]+=(?:\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^\s;&|])*""")
 _USER_OPTION = re.compile(r"\b(?:sudo|runuser)(?: -[A-Za-z])* -\w?u \S+")
+_FLOCK = re.compile(r"(?:/usr)?(?:/bin/)?\bflock(?: +(?:-[\w=.-]+|[\d.]+(?= )))* +[^\s;&|)]+")
+"""The program, its options and its file, which can have any name."""
 _VARIABLE = re.compile(r"\$\{(\w+)(?::?[-=]([^}\n]{0,200}))?\}|\$(\w+)")
 _PATH = re.compile(r"(?<![\w/.:*}-])/[\w.@+-][\w./@+*-]{0,300}")
 _REDIRECTION = re.compile(r"(>>|2>|&>|tee -a |>) ?([\w./@+*-]{1,300})( 2>&1)?")
 _LOG = re.compile(r"^/var/log/|/logs?/|[._-](?:log|err|out)(?:\.|$)")
-_LOCK = re.compile(r"(?i)(?:[./_-](?:lock|lck)(?:file|dir|\.d)?|\.pid|\.running)$|/lock/.")
+_LOCK = re.compile(r"(?i)(?:[./_-](?:f?lock|lck)(?:file|dir|\.d)?|\.pid|\.running)$|/lock/.")
 _REMOVAL = re.compile(
     r"(?i)\b(?:rm|rmdir|unlink\w*|remove)\b[^;&\n]{0,200}(?:lo?ck|pid|running)|(?:lock|pid)\w{0,20}\.unlink"
 )
@@ -85,7 +87,7 @@ def working_directory(command: str, directory: str) -> str:
 def program_of(command: str, variables: Mapping[str, str]) -> str:
     """Return the script or program that does the work of a command. An assignment may be a password."""
     command = _USER_OPTION.sub("", expanded(command, variables, keeps_assignments=False))
-    for part in re.split(r"&&|\|\||[;|]", command):
+    for part in re.split(r"&&|\|\||[;|]", _FLOCK.sub("", command)):
         words = re.split(r"\d?>", part)[0].strip(" ({})").split()
         if words and words[0] not in _PREPARATION:
             own = (it for it in words if not _WRAPPER.fullmatch(posixpath.basename(it)))

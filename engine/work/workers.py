@@ -8,9 +8,9 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import duration
-from engine.checks.work import WORKER_BLOCKED, WORKER_STALLED
+from engine.checks.work import WORKER_BLOCKED, WORKER_DISCONNECTED, WORKER_STALLED
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.work.jobs import HEARTBEAT_OFFER
 from engine.work.model import Wait
@@ -92,6 +92,13 @@ class WorkerMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
         return min(late, key=lambda it: it.gap_ms, default=None)
 
 
+class _Reason(NamedTuple):
+    """The evidence that a silence is a stall."""
+
+    clause: str
+    check: Check = WORKER_STALLED
+
+
 class WorkerVerdict(NamedTuple):
     """The result of judging one worker."""
 
@@ -141,19 +148,16 @@ def judge_worker(
     reason = _reason(memory, late, situation, now_ms, once=once)
     if reason or situation.excuse:
         memory = replace(memory, pause_ms=0, stalled_ms=late.last_ms, blocked_ms=now_ms)
-        if situation.excuse:
+        if situation.excuse or reason is None:
             return WorkerVerdict(memory, replace(health, detail=f"{silence}; {situation.excuse}"))
-        finding = _finding(name, FindingSeverity.CRITICAL, late, f"It {reason}.", now_ms)
-        finding = replace(finding, address=situation.wait.address if situation.wait else "")
-        wait = situation.wait
-        # A walk reports a suspended process itself.
-        if wait and reason == wait.clause and not (wait.service or wait.is_suspended):
-            finding = replace(finding, check=WORKER_BLOCKED.id)
+        finding = _finding(name, FindingSeverity.CRITICAL, late, f"It {reason.clause}.", now_ms)
+        address = situation.wait.address if situation.wait else ""
+        finding = replace(finding, check=reason.check.id, address=address)
         if situation.wait and situation.wait.service and not situation.waits_for_store:
             # The map may lack this call, and the server's incident should cover the worker.
             finding = replace(finding, affected=(situation.wait.service,))
         return WorkerVerdict(
-            memory, replace(health, state=Availability.DOWN, detail=reason), finding
+            memory, replace(health, state=Availability.DOWN, detail=reason.clause), finding
         )
     if goes_on:  # One kind of work has ended, or a release has changed the line.
         return _on_time(name, replace(memory, rhythms=going), now_ms, once=once)
@@ -204,17 +208,16 @@ def _on_time(name: str, memory: WorkerMemory, now_ms: int, *, once: bool) -> Wor
 
 def _reason(
     memory: WorkerMemory, late: Rhythm, situation: WorkerSituation, now_ms: int, *, once: bool
-) -> str:
-    """Return the evidence that a silence is a stall, as a clause."""
+) -> _Reason | None:
     starts = (situation.started_ms, *(at_ms for _, at_ms in situation.servers))
     if now_ms - max(starts) < MIN_SILENCE_MS and memory.stalled_ms != late.last_ms:
-        return ""
+        return None
     # Errors that began long before or after the silence are another matter.
     is_instead = abs(memory.erring_ms - late.last_ms) < late.limit_ms
     if is_instead and _is_erring(memory, late.last_ms, now_ms):
-        return f"keeps logging {memory.error}"
+        return _Reason(f"keeps logging {memory.error}")
     if situation.has_queue:
-        return ""
+        return None
     wait, is_still = situation.wait, once or now_ms - memory.activity[1] >= BLOCKED_MS
     # An idle consumer waits for its broker, or for a long poll.
     if (
@@ -225,16 +228,19 @@ def _reason(
             and (situation.waits_for_store or not late.is_steady or _is_usual(memory, late, now_ms))
         )
     ):
-        return wait.clause
+        # A walk reports a suspended process itself.
+        is_own = not (wait.service or wait.is_suspended)
+        return _Reason(wait.clause, WORKER_BLOCKED if is_own else WORKER_STALLED)
     for server, at_ms in situation.servers:
         if situation.started_ms < late.last_ms <= at_ms < late.last_ms + late.gap_ms + RESTART_MS:
-            return f"has been silent since {server} restarted, and may not have subscribed again"
+            clause = f"has been silent since {server} restarted, and may not have subscribed again"
+            return _Reason(clause, WORKER_DISCONNECTED)
     if (partner := situation.partner) and not _is_usual(memory, late, now_ms):
-        return (
+        return _Reason(
             f"may have lost its subscription to {partner.broker} or its access: "
             f"{partner.name}, whose lines came with its own, goes on"
         )
-    return ""
+    return None
 
 
 def _is_usual(memory: WorkerMemory, late: Rhythm, now_ms: int) -> bool:

@@ -162,7 +162,7 @@ class SymptomAttributor:
     def _logs_of_same_disk(
         self, incident: IncidentLifecycleState, anomalies: Sequence[Anomaly], now_ms: int
     ) -> set[SignalId]:
-        """Return the log signals of services that report the fault of the incident's filesystem.
+        """Return the log signals and the stalls of services that log the fault of the incident's filesystem.
 
         A finding names only the services that keep a file open there, but any service on the
         machine may write to it. If another filesystem has the same fault, the log may mean that one.
@@ -175,10 +175,11 @@ class SymptomAttributor:
         if not check.cause or any(it != mount and it.node == mount.node for it in alike):
             return set()
         local = {it.name for it in self._council.manifest.service if it.place == mount.node}
+        stalls = self._stalls_of(local, now_ms)
         return {
             it.signal
             for it in anomalies
-            if it.signal.kind is SignalKind.LOGS
+            if (it.signal.kind is SignalKind.LOGS or it.signal in stalls)
             and it.signal.service in local
             and (line := find_cause_line(window, it.signal.service, now_ms)) is not None
             and line.cause == check.cause

@@ -82,6 +82,8 @@ class QueueProgress:
             starts = [[it.started_ms for it in each.workers] for each in (queue, self.last)]
             if starts[0] == starts[1] and queue.held == () and not queue.length:
                 self.succeeded_ms = now_ms
+        if queue.finished > self.last.finished and not queue.length:
+            self.succeeded_ms = now_ms
         if (count := queue.redeliveries - self.last.redeliveries) > 0:
             self.redelivered = [*self.redelivered[-MAX_JOBS:], (now_ms, count)]
         seen = (it for it in (*self.returned, *queue.reserved) if it.is_redelivered)

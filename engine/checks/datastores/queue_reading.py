@@ -49,6 +49,8 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
     """The running jobs, if the broker knows them."""
     reserved: tuple[TakenJob, ...] = ()
     unacknowledged: int = 0
+    finished: int = 0
+    """The running total of its consumers' jobs, which may have come from other queues."""
     redeliveries: int = 0
     """The broker's running total."""
     pause: str = ""

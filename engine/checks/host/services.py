@@ -6,7 +6,7 @@ from engine.core.types import FaultKind
 SERVICE_DOWN = Check(
     id="service.down",
     title="A service has failed or is unhealthy",
-    why="The service's users and the services that call it get errors.",
+    why="The service does not do its work, so any users and callers get errors.",
     condition="The finding is critical if systemd, Docker or supervisord reports that a service has "
     "failed. The finding is a warning if a job has failed or one replica of a service is "
     "unhealthy. For these orchestrators only the `inspect` command runs this check, because the "

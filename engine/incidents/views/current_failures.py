@@ -12,7 +12,7 @@ from engine.checks.traffic.cusum import WINDOW_MS
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic_readings import FailedRequests
 from engine.checks.work import JOB_CHECK_IDS
-from engine.consensus.cluster.finding_refs import machine_subject
+from engine.consensus.cluster.finding_refs import finding_digest, machine_subject
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import Finding, ServiceName
@@ -92,7 +92,7 @@ def current_failures(
             if it.since_ms > opened_ms + INTERVAL_MS
         )
         found += (
-            Failure(text, is_confirmed=True)
+            _job_failure(text, it, account, now_ms)
             for text, it in _failing_jobs(incident, council, window, now_ms)
             if it.since_ms > opened_ms + INTERVAL_MS
         )
@@ -132,6 +132,16 @@ def _failing_jobs(
         is_here = not it.service and machine_subject(job.node) == incident.subject
         if is_here and it.check.id in JOB_CHECK_IDS and finding_target(it) not in machine.mutes:
             yield f"the job {job.name} is failing", it.recorded
+
+
+def _job_failure(text: str, finding: Finding, summary: IncidentSummary, now_ms: int) -> Failure:
+    """Return a job's failure with its finding's texts, which arrive once the agents have cited it."""
+    digest = finding_digest(finding).hex()
+    if shown := next((it for it in summary.findings if it.id == digest), None):
+        return Failure(
+            text, is_confirmed=True, statement=shown.statement, next_command=shown.next_command
+        )
+    return Failure(text, is_confirmed=now_ms - finding.since_ms >= FIRST_TELEMETRY_MS)
 
 
 def _failing_requests(

@@ -5,11 +5,14 @@ from msgspec.structs import replace
 
 from engine.changes.verdicts.ids import Reason
 from engine.checks.datastores.queues import STUCK_CONSUMER, UNCONSUMED
-from engine.checks.work import WORKER_BLOCKED, WORKER_STALLED
+from engine.checks.host.disks import FULL as DISK_FULL
+from engine.checks.model import CheckedObject
+from engine.checks.work import WORKER_BLOCKED, WORKER_DISCONNECTED, WORKER_STALLED
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.core.lifecycle import UNEXPECTED_EXIT
 from engine.core.types import ChangeVerdict
+from engine.diagnosis.scope import causes_of
 from engine.integrations.redis.checks import MEMORY
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from tests.unit.agents.checked_site import FLEET, PROXY, REDIS, WEB, WIKI, WORKER
@@ -203,3 +206,30 @@ def test_an_incident_stays_open_while_its_worker_catches_up():
     site.run(30)
     assert not site.incidents[0].status.is_closed
     assert site.effect() is FixEffect.HELPED
+
+
+def test_a_stall_is_not_blamed_on_what_a_shared_store_logs_about_another_client():
+    site = Workers()
+    site.errors[REDIS] = ("permission denied for table customers", "permission-denied")
+    site.find(WORKER_STALLED, WORKER)
+    site.run(90, step_s=2)
+    (incident,) = (it for it in site.incidents if it.subject == WORKER)
+    assert REDIS not in causes_of(incident)
+
+
+def test_a_worker_that_is_silent_since_its_brokers_restart_is_restarted_only_on_approval():
+    site = Workers()
+    site.stall(WORKER_DISCONNECTED)
+    site.run(40)
+    assert site.incidents[0].status is IncidentStatus.AWAITING_APPROVAL
+    assert [it.service for it in site.actions] == [WORKER]
+
+
+def test_a_worker_that_stalls_on_a_full_disk_joins_the_disks_incident():
+    site = Workers()
+    site.find(DISK_FULL, object=CheckedObject("mount", "/var/spool"))
+    site.run(60, step_s=2)
+    site.errors[WORKER] = ("No space left on device", "disk-full")
+    site.find(WORKER_STALLED, WORKER)
+    site.run(90, step_s=2)
+    assert len(site.incidents) == 1

@@ -152,6 +152,10 @@ CASES = {
     "earlier-cause": (evidence(OVERLOAD, last_agreed=THROWS), "host.overloaded"),
     "confirmed-elsewhere": (evidence(LOCK, deployments=(deployment(),)), "bad-deploy"),
     "machine-fault": (evidence(OVERLOAD, agreed=(SLOW,)), "slow"),
+    "beside-work": (
+        evidence(opened_by=[finding("worker.stalled", WEB)], agreed=(suspect(DB, FaultKind.SLOW),)),
+        "slow",
+    ),
     "explained-walk": (evidence(LOCK, walked("walk.waiting", WEB)), "walk.waiting"),
     "outranked-walk": (
         evidence(walked("walk.unresolved", DB), agreed=(suspect(WEB, FaultKind.LEAK),)),

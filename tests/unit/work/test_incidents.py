@@ -27,6 +27,7 @@ def test_a_second_job_is_a_new_failure_and_keeps_the_incident_open():
         incident, site.council, site.windows[0], summary, opened_ms, site.now_ms, None
     )
     assert [it.text for it in failures] == ["the job invoices is failing"]
+    assert failures[0].statement == summary.findings[1].statement
     assert [it.object.name for it in summary.findings] == ["backup", "invoices"]
     assert "unknown" not in headline(summary)
     assert (summary.severity, site.actions) == (3, [])

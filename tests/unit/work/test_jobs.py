@@ -138,6 +138,8 @@ def test_an_entry_that_keeps_a_daemon_running_is_no_problem():
     ("command", "program"),
     [
         ("cd /srv && nice -n 5 /srv/venv/bin/python manage.py clear >>x.log", "manage.py"),
+        ("/usr/bin/flock -w 5 /var/lib/app/plant /opt/sync", "/opt/sync"),
+        ("flock -n /tmp/busy -c '/opt/sync --all'", "/opt/sync"),
         ("PGPASSWORD=x flock -n /run/a.lock /opt/sync 2>&1 | logger", "/opt/sync"),
         ("test -x /a || { /b; }", "/b"),
     ],

@@ -35,6 +35,10 @@ class LimitReader:
             if is_due or it.name in self._notable:
                 with suppress(NotRecordedError):
                     found += _process_limits(it, memory.total_bytes, memory.available_bytes)
+        # A data store closes files at a limit of its own, and its connections have their own check.
+        found = [
+            it for it in found if it.resource != "files" or services[it.service].kind == "http"
+        ]
         self._notable = {it.service for it in found}
         fullest = {
             it.service: it

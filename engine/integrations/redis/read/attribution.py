@@ -145,6 +145,7 @@ class Attribution:
             is_guess=False,
             is_listening=False,
             jobs=tuple(job for it in own for job in it.jobs),
+            finished=sum(it.finished for it in own),
             pause=f"{pause} its workers." if all(it.is_quiet for it in own) else "",
         )
 

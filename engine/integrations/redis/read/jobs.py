@@ -31,6 +31,7 @@ class Registration(NamedTuple):
     client_name: str = ""
     jobs: tuple[str, ...] = ()
     is_quiet: bool = False
+    finished: int = 0
 
 
 class Reservation(NamedTuple):
@@ -101,7 +102,9 @@ class JobRecords:
     def rq_workers(self) -> list[Registration]:
         """RQ's workers. One that was killed stays registered for some minutes."""
         keys = self._members(b"rq:workers")
-        rows = self._all([("HMGET", it, "queues", "pid", "state") for it in keys])
+        rows = self._all(
+            [("HMGET", it, "queues", "pid", "state", "successful_job_count") for it in keys]
+        )
         return [
             Registration(
                 tuple(_text(queues).split(",")),
@@ -109,8 +112,9 @@ class JobRecords:
                 name := _text(key.removeprefix(b"rq:worker:")),
                 (next(self._rq_jobs(name, queues), UNNAMED),) if state == b"busy" else (),
                 is_quiet=state == b"suspended",
+                finished=int(done) if done and done.isdigit() else 0,
             )
-            for key, (queues, pid, state) in zip(keys, rows, strict=True)
+            for key, (queues, pid, state, done) in zip(keys, rows, strict=True)
             if queues
         ]
 

@@ -211,3 +211,10 @@ def test_a_queue_whose_progress_is_not_seen_is_not_up(queue, words):
         found = history.findings(STORE, [moved], at_ms)
     (row,) = history.health(STORE, found)
     assert (found, row.state, row.succeeded_ms, words in row.detail) == ([], "unknown", 0, True)
+
+
+def test_a_job_that_came_and_went_between_two_readings_is_the_last_success():
+    history = QueueHistory()
+    for at_ms, finished in ((5_000, 7), (10_000, 8), (15_000, 8)):
+        history.findings(STORE, [replace(MAIL, finished=finished)], at_ms)
+    assert history.health(STORE, [])[0].succeeded_ms == 10_000
