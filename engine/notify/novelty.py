@@ -12,6 +12,7 @@ from engine.notify.engine_status import (
     NotificationStage,
     OpenProblem,
 )
+from engine.notify.message import RUN_PREFIX
 
 MAX_RETURNS = 3
 """Maximum number of notifications for a fault that alternates with others.
@@ -220,7 +221,7 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
             step = f"Check {failure.service} first"
             trouble = msgspec.structs.replace(trouble, do=step, ends_with_command=False)
         if failure.next_command and trouble.stage is NotificationStage.PEOPLE:
-            step = f"Run: {failure.next_command}"
+            step = f"{RUN_PREFIX}{failure.next_command}"
             trouble = msgspec.structs.replace(trouble, do=step, ends_with_command=True)
         title = f"New failure: {failure.statement or failure.text}{ALREADY_OPEN}{trouble.title}"
         return msgspec.structs.replace(trouble, title=title)
