@@ -218,7 +218,7 @@ class WorkerCollector(Collector):
         last_ms = kept[-1][0] if kept else 0
         kept.extend(it for it in log.lines if it[0] > last_ms)
         known, unread = memories.get(name, WorkerMemory()), "" if log.lines else log.unread
-        memories[name] = known if unread else with_log(known, log, now_ms)
+        memories[name] = known if unread else with_log(known, log, now_ms, service.pids)
         return unread
 
     def _judge(

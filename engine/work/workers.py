@@ -79,6 +79,7 @@ class WorkerMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     blocked_ms: int = -MIN_SILENCE_MS
     """When that sign was last seen."""
     activity: tuple[int, int] = (0, 0)
+    pids: tuple[int, ...] = ()
 
     @property
     def progress_ms(self) -> int:
@@ -107,8 +108,12 @@ class WorkerVerdict(NamedTuple):
     finding: CheckFinding | None = None
 
 
-def with_log(memory: WorkerMemory, log: WorkerLog, now_ms: int) -> WorkerMemory:
-    """Return the memory after new lines."""
+def with_log(
+    memory: WorkerMemory, log: WorkerLog, now_ms: int, pids: tuple[int, ...] = ()
+) -> WorkerMemory:
+    """Return the memory after new lines. ``pids`` are the worker's main processes."""
+    if pids != memory.pids:  # A silence that a restart has ended may have been a stall.
+        memory = replace(memory, pids=pids, pause_ms=0)
     recent = {key: it for key, it in memory.rhythms.items() if now_ms - it.last_ms < FORGET_MS}
     errors, erring_ms = list(memory.errors_ms), memory.erring_ms
     for at_ms in log.errors_ms:
@@ -244,11 +249,12 @@ def _reason(
 
 
 def _is_usual(memory: WorkerMemory, late: Rhythm, now_ms: int) -> bool:
-    """Check whether the worker has paused for about as long at this time of day, or twice at any."""
+    """Check whether the worker has paused for about as long at this time on another day, or twice at any."""
     like = [
         at_ms for at_ms, length_ms in memory.pauses if 2 * (now_ms - late.last_ms) < 3 * length_ms
     ]
-    offsets = ((late.last_ms - it + SAME_TIME_MS) % DAY_MS for it in like)
+    ages = (late.last_ms - it + SAME_TIME_MS for it in like)
+    offsets = (it % DAY_MS for it in ages if it >= DAY_MS)
     is_short = now_ms - late.last_ms < SAME_TIME_MS
     brief = [it for it in memory.pauses if it[0] in like and it[1] < SAME_TIME_MS]
     return (is_short and len(brief) > 1) or any(it <= 2 * SAME_TIME_MS for it in offsets)

@@ -90,3 +90,18 @@ def test_a_stall_does_not_end_because_a_parent_process_stirs():
     worker = Worker()
     worker.spend(60, wait=API)
     assert worker.spend(10, wait=API, activity=1) == {CRITICAL}
+
+
+def test_one_pause_does_not_excuse_another_in_the_same_hour():
+    worker = Worker()
+    worker.spend(300)
+    worker.spend(300, kinds=[1])
+    assert worker.spend(100) == {WARNING}
+
+
+def test_a_silence_that_a_restart_ends_is_not_learned():
+    worker = Worker()
+    worker.spend(300)
+    resumed = WorkerLog(((worker.now, 1),))
+    assert len(with_log(worker.memory, resumed, worker.now).pauses) == 1
+    assert with_log(worker.memory, resumed, worker.now, pids=(7,)).pauses == ()
