@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
+from engine.checks.work import JOB_CHECK_IDS
 from engine.consensus.cluster.finding_refs import SITE_SUBJECT_PREFIX, is_site_subject
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
@@ -53,7 +54,7 @@ def _rows(told: Postmortem, at: TimeFormatter) -> Iterator[tuple[str, str]]:
         yield "Summary", told.summary
         return
     yield from describe_what_changed(account, lambda at_ms: at(at_ms, _time_format(at_ms, told)))
-    yield "Symptom", f"{_symptom(account)}."
+    yield "Other failure" if _is_other_job(account) else "Symptom", f"{_symptom(account)}."
     yield "Affected", _affected_users(account, told.impact.failed_probes)
     yield "Duration", _how_long(told, at)
     yield "Note on times", times_note(told)
@@ -81,6 +82,14 @@ def _unknown_cause(meanwhile: tuple[str, ...]) -> str:
     """State that the cause is unknown, and list concurrent incidents as leads without blaming them."""
     others = f" At the same time, {join_with_and(list(meanwhile))}." if meanwhile else ""
     return f"Unknown.{others}"
+
+
+def _is_other_job(account: IncidentSummary) -> bool:
+    """Check for a job that failed before the cause's finding began. Both share their machine's incident."""
+    job, cause = next(filter(is_symptom, account.findings), None), account.finding
+    if job is None or cause is None:
+        return False
+    return job.check in JOB_CHECK_IDS and job.since_ms < cause.since_ms
 
 
 def _symptom(account: IncidentSummary) -> str:
