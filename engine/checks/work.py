@@ -53,7 +53,7 @@ WORKER_STALLED = Check(
     why="Background work is not done, although the worker's process is running.",
     condition="The finding is critical if a regular log line is missing for 45 s and four times its "
     "usual gap, and the worker waits for a monitored service, logs errors instead, "
-    "or shares a message broker with a worker whose lines came with its own and go on. A new kind of pause in a steady rhythm is a warning.",
+    "or gets no messages from its broker while a worker whose lines came with its own goes on. A new kind of pause in a steady rhythm is a warning.",
     unit="seconds",
     permission="root",
     role=CheckRole.SYMPTOM,

@@ -202,6 +202,8 @@ def _is_beside_work(ranked: Candidate, _other: Candidate, evidence: Evidence) ->
         return False
     workers = (it for it in opening if it.check.id not in JOB_CHECK_IDS)
     named = {name for it in workers for name in (it.service, *it.affected)}
+    needed = with_dependencies(named, evidence.manifest)
+    named |= {it.name for it in evidence.manifest.service if it.name in needed and not it.stateful}
     return ranked.service not in named and not evidence.service(ranked.service).was_down
 
 

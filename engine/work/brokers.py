@@ -1,6 +1,7 @@
 """Finds the message brokers whose queues are not read, and their clients, on the map. No I/O."""
 
 from collections.abc import Container
+from typing import NamedTuple
 
 from engine.topology.model import SystemMap
 
@@ -8,6 +9,14 @@ LOSSY_BROKER_PORTS = frozenset({1883, 8883, 4222, 11300, 61613})
 """MQTT, NATS, beanstalkd and STOMP, with which a client's restart can lose a message."""
 MESSAGE_BROKER_PORTS = LOSSY_BROKER_PORTS | {9092}
 """These, and Kafka."""
+
+
+class BrokerLink(NamedTuple):
+    """The traffic on a service's connections to its message brokers."""
+
+    quiet_ms: int | None
+    """The time since the last data. None without a connection."""
+    mostly_receives: bool
 
 
 def brokers_of(

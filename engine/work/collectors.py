@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -20,12 +21,12 @@ from engine.checks.registry import CHECKS
 from engine.checks.work import JOB_CHECKS, WORKER_CHECKS
 from engine.host.readings import NotRecordedError
 from engine.topology.health import Availability, WorkHealth, WorkKind
-from engine.topology.model import SystemMap
 from engine.walk.model import WalkedService
 from engine.work.brokers import LOSSY_BROKER_PORTS, brokers_of
 from engine.work.jobs import JobMemory, judge_job
-from engine.work.model import JobReading
+from engine.work.model import JOB_SOURCES, JobReading
 from engine.work.pairing import paired_kind
+from engine.work.read.broker_links import read_broker_link
 from engine.work.read.jobs import JobReader
 from engine.work.read.workers import read_situation, read_worker_log
 from engine.work.workers import (
@@ -144,6 +145,8 @@ class WorkerCollector(Collector):
         self._read_ms: dict[str, int] = {}
         self._lines: dict[str, deque[tuple[int, int]]] = {}
         self._partners: dict[str, Partner] = {}
+        self._subscribers: dict[str, tuple[int, bool]] = {}
+        self._schedulers = {it for create in JOB_SOURCES.all.values() for it in create().units}
 
     def prepare(self) -> None:
         """Take the services, and the results of the other checks."""
@@ -151,13 +154,16 @@ class WorkerCollector(Collector):
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Return the state of each worker, and a finding for each that has stalled."""
-        workers = {it.name: it for it in self._services if _is_worker(it, context.system_map)}
+        workers = {it.name: it for it in self._services if self._is_worker(it, context)}
         known = self._stored.load() if self._memory is None and not context.once else self._memory
         memory = self._memory = {
             key: it for key, it in (known or {}).items() if context.service(key)
         }
         self._verdicts = {key: it for key, it in self._verdicts.items() if key in workers}
         self._read_ms = {key: self._read_ms.get(key, 0) for key in workers}
+        self._subscribers = {
+            key: it for key, it in self._subscribers.items() if context.service(key)
+        }
         self._lines = {key: it for key, it in self._lines.items() if key in workers}
         self._partners = {key: it for key, it in self._partners.items() if key in workers}
         try:
@@ -186,6 +192,29 @@ class WorkerCollector(Collector):
             work=tuple(map(self._health, verdicts)),
             empty_reason="" if is_seen else "no regular log lines" if workers else "none found",
         )
+
+    def _is_worker(self, service: WalkedService, context: CheckContext) -> bool:
+        system_map, name = context.system_map, service.name
+        mapped = next((it for it in system_map.services if it.name == name), None)
+        is_other = service.is_job or service.is_store or service.is_remote
+        if not service.pids or mapped is None or is_other or service.unit in self._schedulers:
+            return False
+        if not (mapped.listeners or any(it.callee == name for it in system_map.connections)):
+            return True
+        # A subscriber may have a port for metrics.
+        is_routed = any(name in (it.proxy, *it.callees) for it in system_map.sites)
+        has_broker = bool(brokers_of(name, system_map, LOSSY_BROKER_PORTS))
+        return has_broker and not is_routed and self._subscribes(service, context.now_ms)
+
+    def _subscribes(self, service: WalkedService, now_ms: int) -> bool:
+        """Check whether a service has ever received more from its broker than it has sent."""
+        read_ms, receives = self._subscribers.get(service.name, (0, False))
+        if not receives and abs(now_ms - read_ms) >= QUIET_READ_MS:
+            with suppress(NotRecordedError):
+                link = read_broker_link(service.name, service.pids)
+                receives = link is not None and link.mostly_receives
+            self._subscribers[service.name] = (now_ms, receives)
+        return receives
 
     def _health(self, verdict: WorkerVerdict) -> WorkHealth:
         """Return a worker's state. Its queues show more than a log without a problem does."""
@@ -234,17 +263,17 @@ class WorkerCollector(Collector):
             mapped = (it.callee for it in context.system_map.connections if it.caller == name)
             target = replace(target, calls=(*target.calls, *mapped))
             situation = read_situation(target, context.services)._replace(
-                partner=self._partner(name, memories, context),
+                partner=self._partner(target, memories, context),
                 excuse=self._excuse(target),
                 has_queue=any(name in it.consumers for it in self._report.work),
             )
         return judge_worker(name, memory, situation, now_ms, once=context.once)
 
     def _partner(
-        self, name: str, memories: Mapping[str, WorkerMemory], context: CheckContext
+        self, worker: ServiceTarget, memories: Mapping[str, WorkerMemory], context: CheckContext
     ) -> Partner | None:
         """Return the worker that shows that messages for a silent one still reach its broker."""
-        now_ms, own = context.now_ms, self._lines[name]
+        name, now_ms, own = worker.name, context.now_ms, self._lines[worker.name]
         late, known = memories[name].overdue(now_ms, 0.5), self._partners.pop(name, None)
         # With other lines, one topic may have ended, or a release may have changed the line.
         if late is None or sum(at_ms > late.last_ms + late.gap_ms for at_ms, _ in own) > 2:
@@ -262,9 +291,14 @@ class WorkerCollector(Collector):
             known = next(found, None)
         if known is None or known.name not in memories:
             return None
+        if not known.is_cut_off and (link := read_broker_link(name, worker.pids)):
+            # A subscriber that only filters the messages still receives them.
+            is_quiet = link.quiet_ms is None or link.quiet_ms >= 2 * late.gap_ms
+            known = known._replace(is_cut_off=is_quiet)
         self._partners[name] = known
         rhythm = memories[known.name].rhythms.get(known.kind)
-        return known if rhythm and now_ms - rhythm.last_ms < rhythm.limit_ms else None
+        goes_on = rhythm is not None and now_ms - rhythm.last_ms < rhythm.limit_ms
+        return known if goes_on and known.is_cut_off else None
 
     def _excuse(self, worker: ServiceTarget) -> str:
         for it in self._services:
@@ -277,15 +311,3 @@ class WorkerCollector(Collector):
             if check and found.severity is FindingSeverity.CRITICAL and (is_own or is_cause):
                 return found.summary.rstrip(".")
         return ""
-
-
-def _is_worker(service: WalkedService, system_map: SystemMap) -> bool:
-    mapped = next((it for it in system_map.services if it.name == service.name), None)
-    is_called = any(it.callee == service.name for it in system_map.connections)
-    is_other = service.is_job or service.is_store or service.is_remote or is_called
-    if not service.pids or is_other or mapped is None:
-        return False
-    is_routed = any(service.name in (it.proxy, *it.callees) for it in system_map.sites)
-    # A subscriber may have a port for metrics.
-    may_subscribe = bool(brokers_of(service.name, system_map, LOSSY_BROKER_PORTS))
-    return not mapped.listeners or (may_subscribe and not is_routed)

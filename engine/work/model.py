@@ -69,6 +69,9 @@ class JobDefinition(NamedTuple):
 class JobSource(Protocol):
     """The reader of one scheduler. It may keep what it has read."""
 
+    units: tuple[str, ...]
+    """The units of the scheduler itself. Its log follows the schedules, so it is no worker."""
+
     def read(self, now_ms: int) -> Sequence[JobDefinition]:
         """Return the scheduler's jobs, or none if it is not installed.
 

@@ -44,6 +44,8 @@ class Partner(NamedTuple):
     kind: int
     silent_ms: int
     """The time of the worker's last line."""
+    is_cut_off: bool = False
+    """Whether the worker's connection has since been seen without traffic."""
 
 
 class WorkerSituation(NamedTuple):
@@ -242,8 +244,8 @@ def _reason(
             return _Reason(clause, WORKER_DISCONNECTED)
     if (partner := situation.partner) and not _is_usual(memory, late, now_ms):
         return _Reason(
-            f"may have lost its subscription to {partner.broker} or its access: "
-            f"{partner.name}, whose lines came with its own, goes on"
+            f"gets no messages from {partner.broker}, although {partner.name}, whose lines came "
+            "with its own, goes on. It may have lost its subscription or its access"
         )
     return None
 

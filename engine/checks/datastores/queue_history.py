@@ -5,6 +5,7 @@ from collections.abc import Sequence
 import msgspec
 
 from engine.checks.datastores.consumers import (
+    HUEY,
     SIDEKIQ,
     UNNAMED,
     Consumer,
@@ -189,7 +190,9 @@ def _idle_cause(queue: QueueReading) -> StallCause:
         return StallCause(UNCONSUMED, sentence)
     if not queue.consumers:
         verb = "connected" if queue.consumer_count == 0 else "known"
-        return StallCause(UNCONSUMED, f"No consumer is {verb}.")
+        # A busy Huey worker on another machine leaves no trace in the broker.
+        limit = FindingSeverity.WARNING if queue.system == HUEY else FindingSeverity.CRITICAL
+        return StallCause(UNCONSUMED, f"No consumer is {verb}.", limit)
     if wait := next((it.wait for it in queue.workers if it.wait), ""):
         return StallCause(STUCK_CONSUMER, f"The worker {wait}.")
     if queue.consumer_count == 0:

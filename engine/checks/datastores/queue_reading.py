@@ -50,7 +50,7 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
     reserved: tuple[TakenJob, ...] = ()
     unacknowledged: int = 0
     finished: int = 0
-    """The running total of its consumers' jobs, which may have come from other queues."""
+    """The running total of the finished jobs, as far as its consumers count them."""
     redeliveries: int = 0
     """The broker's running total."""
     pause: str = ""

@@ -30,6 +30,8 @@ class TcpSocket(NamedTuple):
     received_last: bool = False
     quiet_ms: int = 0
     """The time since the newest data in either direction."""
+    sent_bytes: int = 0
+    received_bytes: int = 0
 
     @property
     def awaits_response(self) -> bool:

@@ -38,6 +38,8 @@ _PROGRAMS = ("/usr/sbin/cron", "/usr/sbin/crond", "/usr/bin/crond")
 class CronSource:
     """Reads the tables when they change, and the log only when a job is due or has ended."""
 
+    units: tuple[str, ...] = ("cron.service", "crond.service", "cronie.service")
+
     def __init__(self) -> None:
         self._versions: dict[str, int] = {}
         self._entries: dict[str, CronEntry] = {}

@@ -33,6 +33,8 @@ _REWRITTEN = ("/run/systemd/generator", "/etc/systemd/system/timers.target.wants
 class TimerSource:
     """Asks systemd after a reload, and while one of the user's own jobs is due or running."""
 
+    units: tuple[str, ...] = ()
+
     def __init__(self) -> None:
         self._jobs: list[JobDefinition] = []
         self._runs: dict[str, tuple[Unit, dict[str, JobRun]]] = {}

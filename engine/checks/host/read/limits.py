@@ -35,9 +35,13 @@ class LimitReader:
             if is_due or it.name in self._notable:
                 with suppress(NotRecordedError):
                     found += _process_limits(it, memory.total_bytes, memory.available_bytes)
-        # A data store closes files at a limit of its own, and its connections have their own check.
+        # The helper processes of a data store close their files after each task, such as a checkpoint.
         found = [
-            it for it in found if it.resource != "files" or services[it.service].kind == "http"
+            it
+            for it in found
+            if it.resource != "files"
+            or services[it.service].kind == "http"
+            or it.pid in services[it.service].pids
         ]
         self._notable = {it.service for it in found}
         fullest = {

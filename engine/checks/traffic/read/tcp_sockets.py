@@ -55,6 +55,8 @@ def _parse(message: bytes) -> TcpSocket:
         sent_last=sent_last,
         received_last=received_last,
         quiet_ms=min(sent_ms, received_ms),
+        sent_bytes=acknowledged,
+        received_bytes=received,
     )
 
 

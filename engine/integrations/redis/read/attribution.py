@@ -26,6 +26,8 @@ from engine.integrations.redis.read.jobs import JobRecords, Registration
 
 LISTENING_S = 5
 """Celery and Sidekiq ask for a job every one or two seconds."""
+HEARTBEAT_MS = 60_000
+"""Dramatiq takes a worker for dead after this time."""
 _WRITES = ("lpush", "rpush", "publish", "hset", "sadd", "zadd", "set", "expire", "exec", "evalsha")
 """These commands never block, unless the server is paused."""
 _TAKING = {
@@ -90,6 +92,10 @@ class Attribution:
             elif queue.system == DRAMATIQ:
                 # Its worker may also hold a job of a queue that is not known yet.
                 queue = replace(queue, reserved=records.dramatiq_jobs(name))
+                ages = (self._context.now_ms - it.taken_ms for it in queue.reserved)
+                is_local = any(it.system == DRAMATIQ for it in self._commands.values())
+                if not is_local and any(it < HEARTBEAT_MS for it in ages):
+                    queue = replace(queue, consumers=("",))
             elif queue.system == HUEY:
                 queue = _with_busy_consumer(queue)
             else:
@@ -145,7 +151,7 @@ class Attribution:
             is_guess=False,
             is_listening=False,
             jobs=tuple(job for it in own for job in it.jobs),
-            finished=sum(it.finished for it in own),
+            finished=sum(it.finished for it in own if len(it.queues) == 1),
             pause=f"{pause} its workers." if all(it.is_quiet for it in own) else "",
         )
 

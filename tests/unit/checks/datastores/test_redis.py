@@ -248,3 +248,15 @@ def test_a_dramatiq_job_is_named_without_its_arguments(client, monitor):
         assert [it.service for it in monitor.replayed("Orchid") if "send" in it.summary] == [
             "tasks"
         ]
+
+
+@pytest.mark.parametrize("key", ["huey.redis.shop", "dramatiq:default"])
+def test_a_busy_worker_on_another_machine_pages_nobody(client, monitor, key):
+    client.hset("dramatiq:default.msgs", "held", '{"actor_name": "send"}')
+    client.zadd("dramatiq:__heartbeats__", {"w": round(1_000 * time.time())})
+    client.sadd("dramatiq:__acks__.w.default", "held")
+    client.rpush(key, "first")
+    monitor.run()
+    client.delete(key)
+    push = client.lpush if key.startswith("huey") else client.rpush
+    assert grow(monitor, lambda it: push(key, it)).severity is FindingSeverity.WARNING
