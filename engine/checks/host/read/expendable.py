@@ -36,8 +36,8 @@ from engine.host.local import HOST
 from engine.host.readings import reading
 
 MAX_ENTRIES = 30_000
-MAX_SEARCH_S = 1.0
-"""The time limit of the search for one category."""
+MAX_SEARCH_S, MAX_ELAPSED_S = 1.0, 3.0
+"""The limits on the CPU time and on the duration of the search for one category."""
 DOCKER_TIMEOUT_S = 2.0
 MIN_AGE_MS = 3_600_000
 """A younger cached package or file in a named directory may be about to be used."""
@@ -123,6 +123,8 @@ class CleanupFinder:
             listings = cleanup.choose_inode_listings(disk, inodes_per_s, found, caches)
         else:
             listings = cleanup.choose_listings(disk, growth_bytes_per_s, found, caches)
+        if not listings and known is not None and _free_enough(known.listings, disk):
+            listings = known.listings  # On a busy machine, the search may have ended early.
         readings = tuple(it.reading() for it in listings)
         self._searches[mount] = _Search(is_critical, now_ms, listings, readings)
         current = {it.listing for search in self._searches.values() for it in search.readings}
@@ -176,7 +178,8 @@ class CleanupFinder:
 
 def _walk(roots: Sequence[str], mount: str) -> Iterator[tuple[str, ListedFile]]:
     """Yield each file below ``roots`` with its root, without following links or entering other mounts."""
-    end_s, seen, disk = time.monotonic() + MAX_SEARCH_S, 0, FilesystemIdentity(mount)
+    end_s, cpu_end_s = time.monotonic() + MAX_ELAPSED_S, time.thread_time() + MAX_SEARCH_S
+    seen, disk = 0, FilesystemIdentity(mount)
     mounts = proc.mounts_of("self")
     # A bind mount has the same device number, but may be a volume.
     inner = {it.path for it in mounts}
@@ -195,7 +198,8 @@ def _walk(roots: Sequence[str], mount: str) -> Iterator[tuple[str, ListedFile]]:
             with os.scandir(directory) as entries:
                 for entry in entries:
                     seen += 1
-                    if seen > MAX_ENTRIES or time.monotonic() > end_s:
+                    is_late = time.monotonic() > end_s or time.thread_time() > cpu_end_s
+                    if seen > MAX_ENTRIES or is_late:
                         return
                     if (full := posixpath.join(path, entry.name)) in inner:
                         continue
@@ -260,6 +264,18 @@ def _is_free(file: ListedFile, *, is_log: bool = False) -> bool:
             unpacker = lzma.LZMADecompressor(lzma.FORMAT_XZ, _MAX_XZ_MEMORY_BYTES)
             start = unpacker.decompress(start, _START_BYTES) or start
     return not cleanup.is_data(start) and not (is_log and cleanup.is_binary(start))
+
+
+def _free_enough(listings: Sequence[Listing], disk: Filesystem) -> bool:
+    """Check whether earlier listings are still valid, and would free a useful amount."""
+    count, size_bytes = sum(len(it.files) for it in listings), sum(it.size_bytes for it in listings)
+    is_of_inodes = any(it.goal_inodes for it in listings)
+    doubles = (
+        count >= disk.free_inodes
+        if is_of_inodes
+        else size_bytes >= max(disk.free_bytes, disk.total_bytes // 10)
+    )
+    return doubles and all(map(_still_exists, listings))
 
 
 def _still_exists(listing: Listing) -> bool:

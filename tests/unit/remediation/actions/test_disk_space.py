@@ -374,3 +374,14 @@ def test_only_old_expendable_files_are_deleted_for_inodes(tmp_path_factory):
     code = f"import sys, {__name__} as it; it.relieve_a_tmpfs_of_inodes(sys.argv[1])"
     directory = tmp_path_factory.mktemp("d")
     subprocess.run(("unshare", "-rm", sys.executable, "-c", code, directory), check=True)
+
+
+def test_a_search_that_runs_out_of_time_keeps_the_earlier_listing(disk, monkeypatch):
+    rotated(disk)
+    disk.capacity = disk.used()
+    mount = Mount("0:1", str(disk.root), "ext4", is_writable=True, is_frozen=False)
+    full = Filesystem(mount=mount, total_bytes=TOTAL, free_bytes=0)
+    context = CheckContext(now_ms=disk.now_ms)
+    earlier = disk.finder.cleanups(full, 0, context, is_critical=False)
+    monkeypatch.setattr(expendable, "MAX_ELAPSED_S", -1)
+    assert disk.finder.cleanups(full, 0, context, is_critical=True) == earlier != ()
