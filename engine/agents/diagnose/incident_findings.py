@@ -174,14 +174,16 @@ class IncidentFindings:
         return [SymptomSource(SourceKind.CHECK, it.service, it.digest) for it in found]
 
     def unrecorded_sites(self, incident: IncidentLifecycleState) -> list[SymptomSource]:
-        """Return the failing sites and jobs of ``incident`` that no other incident has recorded."""
+        """Return the failing sites, jobs and forecasts of ``incident`` that no other incident has recorded."""
         others = (it for it in self._council.open_incidents if it.key != incident.key)
         taken = {digest for it in others for digest in self._recorded(it)}
         return [
             SymptomSource(SourceKind.CHECK, it.service, it.digest)
             for it in self.findings_of(incident)
             if it.digest not in taken
-            if it.check.id in JOB_CHECK_IDS or (it.is_site_outage and causes_of(incident))
+            if it.check.id in JOB_CHECK_IDS
+            or (it.check.is_forecast and not it.service)
+            or (it.is_site_outage and causes_of(incident))
         ]
 
     def keeps_open(self, incident: IncidentLifecycleState) -> bool:

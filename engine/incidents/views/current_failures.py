@@ -12,7 +12,7 @@ from engine.checks.traffic.cusum import WINDOW_MS
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic_readings import FailedRequests
 from engine.checks.work import JOB_CHECK_IDS
-from engine.consensus.cluster.finding_refs import finding_digest, machine_subject
+from engine.consensus.cluster.finding_refs import finding_digest, machine_subject, object_name
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import Finding, ServiceName
@@ -23,6 +23,7 @@ from engine.summary.findings import ledger_findings
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentSummary
 from engine.summary.phrases import CAUSE_PHRASES, in_tense
+from engine.symptoms.finding_anomalies import signal_of
 from engine.symptoms.logged_causes import find_cause_line, logs_cause_repeatedly
 from engine.symptoms.mute_targets import finding_target
 from engine.symptoms.recovery import is_external_caller
@@ -92,9 +93,15 @@ def current_failures(
             if it.since_ms > opened_ms + INTERVAL_MS
         )
         found += (
-            _job_failure(text, it, account, now_ms)
+            _stated_failure(text, it, account, now_ms)
             for text, it in _failing_jobs(incident, council, window, now_ms)
             if it.since_ms > opened_ms + INTERVAL_MS
+        )
+        found += (
+            _stated_failure(
+                f"the {it.object.kind} {it.object.name} is running out", it, account, now_ms
+            )
+            for it in _other_forecasts(incident, council, window, account, now_ms)
         )
     return tuple(found)
 
@@ -134,8 +141,26 @@ def _failing_jobs(
             yield f"the job {job.name} is failing", it.recorded
 
 
-def _job_failure(text: str, finding: Finding, summary: IncidentSummary, now_ms: int) -> Failure:
-    """Return a job's failure with its finding's texts, which arrive once the agents have cited it."""
+def _other_forecasts(
+    incident: IncidentLifecycleState,
+    machine: IncidentStateMachine,
+    window: SlidingWindow,
+    summary: IncidentSummary,
+    now_ms: int,
+) -> Iterator[Finding]:
+    """Yield the forecasts for the incident's machine that its diagnosis has not taken up."""
+    leading = summary.finding.object.name if summary.finding is not None else None
+    for it in window.checks.critical(now_ms):
+        about = it.recorded.object
+        is_here = signal_of(it, machine.manifest).service == incident.subject and not it.service
+        is_due = it.check.is_forecast and now_ms - it.onset_ms >= FIRST_TELEMETRY_MS
+        is_other = leading is not None and about.name != object_name(about.kind, leading)
+        if is_here and is_due and is_other and finding_target(it) not in machine.mutes:
+            yield it.recorded
+
+
+def _stated_failure(text: str, finding: Finding, summary: IncidentSummary, now_ms: int) -> Failure:
+    """Return a failure with its finding's texts, which arrive once the agents have cited it."""
     digest = finding_digest(finding).hex()
     if shown := next((it for it in summary.findings if it.id == digest), None):
         return Failure(

@@ -1,5 +1,6 @@
 """The incident of a failing job hides no later problem of its machine."""
 
+from engine.checks.host.disks import FILLING as DISK_FILLING
 from engine.checks.model import CheckedObject
 from engine.checks.work import JOB_FAILED, JOB_OUTPUT
 from engine.incidents.views.current_failures import current_failures
@@ -45,3 +46,19 @@ def test_a_disk_that_fills_later_still_gets_its_fix():
     site.find(FILLING, object=VAR, cleanups=(LOGS,))
     site.run(90)
     assert {it.category for it in site.actions} == {LOGS.category}
+
+
+def test_a_second_filling_disk_is_a_new_failure_of_its_machine():
+    site = Site(checks=CHECKS | {DISK_FILLING.id: DISK_FILLING})
+    site.find(DISK_FILLING, object=CheckedObject("mount", "/var/cache"))
+    site.run(60, step_s=2)
+    site.findings["first"] = site.findings[DISK_FILLING.id]
+    site.find(DISK_FILLING, object=CheckedObject("mount", "/var/spool"))
+    site.run(20)
+    (incident,) = site.incidents
+    summary, opened_ms = build_summary(incident, site.council), site.now_ms - 80_000
+    (failure,) = current_failures(
+        incident, site.council, site.windows[0], summary, opened_ms, site.now_ms, None
+    )
+    assert failure.is_confirmed
+    assert ("/var/cache" in headline(summary), "/var/spool" in failure.statement) == (True, True)
