@@ -22,7 +22,7 @@ from engine.consensus.state_machine.planning import is_repeated
 from engine.core.types import Hypothesis, RemediationPlan
 from engine.diagnosis.hypotheses import finding_hypothesis, hypotheses_of
 from engine.diagnosis.model import Wait, WaitReason
-from engine.diagnosis.scope import is_about_findings
+from engine.diagnosis.scope import is_about_findings, is_user_facing
 from engine.diagnosis.timing import (
     LOCK_WAIT_MS,
     MAX_HOLD_MS,
@@ -102,6 +102,10 @@ def _first_choice(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoi
         # The diagnosis must name the cause first.
         return FixChoice(needs_operator=bool(incident.attempt.diagnoses))
     if _suspect_needs_operator(view):
+        settled_ms = view.cause.finding.onset_ms + SETTLE_MS if view.cause is not None else 0
+        if now.unix_ms < settled_ms and not is_user_facing(incident, view.machine.manifest):
+            # The finding is about to be confirmed, which would page a second time.
+            return FixChoice(wait=Wait(WaitReason.READINGS, settled_ms))
         if open_for_ms < LOG_POLL_WAIT_MS and _has_only_late_alarm(view):
             return FixChoice(wait=Wait(WaitReason.READINGS, opened_ms + LOG_POLL_WAIT_MS))
         # A cloud's resource has only guarded fixes, which are planned after the diagnosis.

@@ -7,8 +7,10 @@ from engine.changes.verdicts.ids import Reason
 from engine.checks.datastores.queues import STUCK_CONSUMER, UNCONSUMED
 from engine.checks.host.disks import FULL as DISK_FULL
 from engine.checks.model import CheckedObject
+from engine.checks.registry import CHECKS
 from engine.checks.work import WORKER_BLOCKED, WORKER_DISCONNECTED, WORKER_STALLED
 from engine.consensus.state_machine import IncidentStatus
+from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.core.lifecycle import UNEXPECTED_EXIT
 from engine.core.types import ChangeVerdict
@@ -22,6 +24,7 @@ LOG = WorkHealth(WORKER, WorkKind.WORKER, Availability.UP, service=WORKER)
 QUEUE = WorkHealth(
     "mail", WorkKind.QUEUE, Availability.UP, service=REDIS, backlog=9, consumers=(WORKER,)
 )
+BROKER_ALARM = CHECKS["rabbitmq.alarm"]
 FULL = ("ResponseError: OOM command not allowed", "memory-limit")
 
 
@@ -233,3 +236,13 @@ def test_a_worker_that_stalls_on_a_full_disk_joins_the_disks_incident():
     site.find(WORKER_STALLED, WORKER)
     site.run(90, step_s=2)
     assert len(site.incidents) == 1
+
+
+def test_a_brokers_alarm_is_escalated_only_with_its_confirmed_cause():
+    site = Workers()
+    site.errors[REDIS] = ("disk resource limit alarm set", "disk-full")
+    site.run(3)
+    site.errors = {}
+    site.find(BROKER_ALARM, REDIS)
+    site.run_until(lambda: any(not it.status.is_automatic for it in site.incidents), 60)
+    assert site.cause.status is CauseStatus.CONFIRMED
