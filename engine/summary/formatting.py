@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from msgspec.structs import replace
 
 from engine.checks import wording
-from engine.checks.work import WORK_CHECK_IDS
+from engine.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS
 from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
@@ -401,7 +401,8 @@ def _observed_headline(account: IncidentSummary) -> str:
     # Two different percentages in one line would seem to contradict each other.
     seen = ": ".join(filter(None, (impact, _observed_symptom(account, has_share=not impact))))
     if account.finding is not None and account.finding.check in WORK_CHECK_IDS and not impact:
-        return seen
+        jobs = [it.object.name for it in account.findings[1:] if it.check in JOB_CHECK_IDS]
+        return f"{seen}. Also failing: {wording.listed(jobs)}" if jobs else seen
     # A weak suspect is listed in the notification's body, but is not worth a headline.
     has_lead = account.suspects or (account.finding and not is_symptom(account.finding))
     walk = leading_walk(account.findings)

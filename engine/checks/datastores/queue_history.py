@@ -98,7 +98,8 @@ def _health(
     state, detail = Availability.UP, f"working on {listed(queue.held)}" if queue.held else ""
     if (found := next(own, None)) and found.severity > FindingSeverity.INFO:
         is_slow = found.check == BUSY_CONSUMER.id and now_ms - progress.moved_ms < IDLE_WARNING_MS
-        state, detail = Availability.UP if is_slow else Availability.DOWN, found.summary
+        state = Availability.UP if is_slow else Availability.DOWN
+        detail = found.summary.rstrip(".")
     elif queue.is_abandoned:
         state, detail = (
             Availability.DOWN if queue.length and not queue.is_guess else state,

@@ -31,6 +31,7 @@ def test_a_second_job_is_a_new_failure_and_keeps_the_incident_open():
     assert failures[0].statement == summary.findings[1].statement
     assert [it.object.name for it in summary.findings] == ["backup", "invoices"]
     assert "unknown" not in headline(summary)
+    assert "invoices" in headline(summary)
     assert (summary.severity, site.actions) == (3, [])
 
     del site.findings[JOB_OUTPUT.id]
