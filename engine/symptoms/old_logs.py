@@ -25,7 +25,7 @@ def logs_a_fault(window: SlidingWindow, service: ServiceName, ended_ms: int, now
 
     Only lines after ``ended_ms``, the end of the last incident, count.
     """
-    ended_ms = max(ended_ms, _dependencies_back_ms(window, service, now_ms))
+    ended_ms = max(ended_ms, _relieved_ms(window, service, now_ms))
     if logs_cause_repeatedly(window, service, now_ms) and (
         named := find_cause_line(window, service, now_ms)
     ):
@@ -50,13 +50,18 @@ def rests_on_old_lines(window: SlidingWindow, signal: SignalId, ended_ms: int, n
     """
     if signal.kind is not SignalKind.LOGS:
         return False
-    ended_ms = max(ended_ms, _dependencies_back_ms(window, signal.service, now_ms))
+    ended_ms = max(ended_ms, _relieved_ms(window, signal.service, now_ms))
     if now_ms - ended_ms > LOGGED_MS:
         return False
     onset_ms = onsets_ms(window, now_ms).get(signal, now_ms)
     usual = {it.template for it in window.logs(signal.service, 0, onset_ms - BEFORE_ONSET_MS)}
     lines = _lines_after(window, signal.service, ended_ms, now_ms)
     return not any(it.level in HIGH_SEVERITY_LEVELS and it.template not in usual for it in lines)
+
+
+def _relieved_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
+    """Return when a full disk or a dependency's restart last stopped explaining a service's errors."""
+    return max(window.checks.space_freed_ms, _dependencies_back_ms(window, service, now_ms))
 
 
 def _dependencies_back_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:

@@ -235,6 +235,9 @@ def test_a_worker_that_stalls_on_a_full_disk_joins_the_disks_incident():
     site.errors[WORKER] = ("No space left on device", "disk-full")
     site.find(WORKER_STALLED, WORKER)
     site.run(90, step_s=2)
+    site.errors = {}
+    site.findings.clear()
+    site.run(20)
     assert len(site.incidents) == 1
 
 
