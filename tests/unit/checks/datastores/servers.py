@@ -15,6 +15,7 @@ from engine.checks.collector import CheckContext, CheckUnavailableError, Service
 from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.model import FindingSeverity
 from engine.core.process.server_binaries import postgres_bin_directory, redis_server
+from engine.host.processes import arguments_of
 from tests.replayed import record, replay
 
 OWNER = pwd.getpwnam("nobody") if os.geteuid() == 0 else pwd.getpwuid(os.geteuid())
@@ -45,6 +46,8 @@ def running(command, stop=signal.SIGKILL, **options):
         command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, **options
     )
     try:
+        # Popen returns before the kernel has published the arguments of the new program.
+        until(lambda: arguments_of(process.pid) or process.poll() is not None)
         yield process
     finally:
         process.send_signal(stop)
