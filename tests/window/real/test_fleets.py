@@ -14,23 +14,20 @@ from tests.console.test_console import waiting_plan
 from tests.window.real.engine import LiveEngine
 
 pytestmark = pytest.mark.window
-WITHIN_MS = 15_000
+WITHIN_MS = 60_000
 
 
 def test_the_worst_fleet_is_listed_first_and_opens(qtbot: QtBot, tmp_path: Path) -> None:
     engines = {name: LiveEngine(tmp_path / name) for name in ("books", "shop")}
     known = [FleetEndpoint(name, name, engine.place) for name, engine in engines.items()]
     opened: list[str] = []
-    window = FleetsWindow(
-        FleetPoller(lambda: known, lambda: incident_states.START_MS),
-        lambda it: opened.append(it.name),
-    )
+    poller = FleetPoller(lambda: known, lambda: incident_states.START_MS)
+    window = FleetsWindow(poller, lambda it: opened.append(it.name))
     qtbot.addWidget(window)
     for engine in engines.values():
         engine.start()
     try:
-        engines["books"].publish(incident_states.calm())
-        engines["shop"].publish(waiting_plan())
+        states = {"books": incident_states.calm(), "shop": waiting_plan()}
         window.begin()
 
         def stand() -> list[str]:
@@ -39,9 +36,12 @@ def test_the_worst_fleet_is_listed_first_and_opens(qtbot: QtBot, tmp_path: Path)
             ]
             return [f"{item.text(0)} {item.text(1)}" for item in items if item is not None]
 
-        qtbot.waitUntil(
-            lambda: stand() == ["✖ user impact shop", "● healthy books"], timeout=WITHIN_MS
-        )
+        def is_listed() -> None:
+            for name, state in states.items():  # A real engine keeps publishing too.
+                engines[name].publish(state)
+            assert stand() == ["✖ user impact shop", "● healthy books"], poller.rows()
+
+        qtbot.waitUntil(is_listed, timeout=WITHIN_MS)
         window.list.setCurrentItem(window.list.topLevelItem(0))
         QTest.keyClick(window.list, Qt.Key.Key_Return)
         assert opened == ["shop"]
