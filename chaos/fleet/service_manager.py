@@ -66,6 +66,8 @@ class ShopServiceSlot:
         self.port = port
         self.lock = asyncio.Lock()
         self.run: ShopProcess | None = None
+        self.successor: ShopProcess | None = None
+        """The process of the next release, which already serves while the service is restarted."""
         self.changes: deque[ReleaseChange] = deque(maxlen=MAX_RELEASE_HISTORY)
         self.uses: tuple[ResourceUsage, ...] = ()
         """The resource usage last measured for the process ``counted_pid``."""
@@ -242,6 +244,19 @@ class ShopServiceManager:
             await self.instances.renew(slot.spec.name)
             return await self._answers(slot)
 
+    async def start_successor(self, slot: ShopServiceSlot) -> None:
+        """If the service's link selects another release, start that release beside the running one.
+
+        A rollback changes the link, and then stops and starts the service. The shop's deployments
+        fail no request, and with a successor its rollbacks do not either. The caller holds the lock.
+        """
+        release = selected_release(self._paths.fleet, slot.spec.name)
+        if slot.spec.kind != "http" or release == slot.release or slot.successor is not None:
+            return
+        slot.successor = fresh = await self._serve(slot, release)
+        if not await fresh.ready(READY_TIMEOUT_S):
+            await _stop_successor(slot)
+
     async def kill(self, slot: ShopServiceSlot) -> tuple[InstanceId, bool] | None:
         """Send SIGKILL to the service. Return the killed process instance and whether it has exited.
 
@@ -262,6 +277,7 @@ class ShopServiceManager:
         """Stop all services, the database and cache last, and reject further starts."""
         self._stopping = True
         await self.instances.stop()
+        await asyncio.gather(*map(_stop_successor, self.slots.values()))
         kinds = {slot.spec.kind for slot in self.slots.values()}
         for stores in (False, True):
             await asyncio.gather(
@@ -327,6 +343,16 @@ class ShopServiceManager:
         self, slot: ShopServiceSlot, release: str, within_s: float = READY_TIMEOUT_S
     ) -> bool:
         if slot.spec.kind == "http":
+            successor = slot.successor
+            if (
+                successor is not None
+                and successor.alive
+                and successor.generation.release == release
+            ):
+                slot.successor = None
+                self._went_live(slot, successor, release)
+                return await self._answers(slot)
+            await _stop_successor(slot)
             serving = await self._serve(slot, release)
             self._went_live(slot, serving, release)
             return await serving.ready(within_s) and await self._answers(slot)
@@ -354,6 +380,12 @@ class ShopServiceManager:
         slot.run = run
         if not slot.changes or slot.changes[-1].release != release:
             slot.changes.append(ReleaseChange(release, self._clock.unix_ms()))
+
+
+async def _stop_successor(slot: ShopServiceSlot) -> None:
+    successor, slot.successor = slot.successor, None
+    if successor is not None:
+        await successor.stop(0.0)
 
 
 def release_exists(slot: ShopServiceSlot, release: str) -> bool:

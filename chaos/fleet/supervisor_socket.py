@@ -147,6 +147,7 @@ class ShopSupervisor:
         async def stop() -> bool:
             async with slot.lock:
                 was_healthy = await self._manager.healthy(slot)
+                await self._manager.start_successor(slot)
                 await run.stop(STOP_GRACE_S)
                 return was_healthy
 
