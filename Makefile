@@ -49,7 +49,7 @@ CHECKS := check-format check-lint check-mypy check-basedpyright check-imports ch
 
 # exec: no shell stays between the terminal and the program, so stdin and Ctrl-C reach it untouched.
 run: $(VENV)/.base
-	@exec $(BIN)/python main.py demo --drill demo
+	@exec $(BIN)/python main.py demo --tour
 
 # Checks this machine once. The exit codes 1 to 3 report findings, so they do not fail the target.
 inspect: $(VENV)/.base
@@ -61,7 +61,7 @@ connect: $(VENV)/.base
 
 # Shows a live incident in the 3D window. Closing the window stops the demo.
 window: $(VENV)/.window
-	@exec $(BIN)/python main.py demo --drill demo --window --plain
+	@exec $(BIN)/python main.py demo --tour --window --plain
 
 # The quick tier: all deterministic tests but the long simulations, and one live test for each main mechanism.
 test: COMPUTING_MARKS := not full

@@ -1,74 +1,110 @@
-"""Runs the drills of the ``demo`` command, and reports them as text and to the console."""
+"""Runs the drills of the ``demo`` command, and reports them as text and to the UI clients."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from chaos.drill import tour
-from chaos.drill.active_marker import Narration, write_narration
+from chaos.drill.active_marker import Narration, mark_drill_active, write_narration
 from chaos.drill.environment import DrillEnvironment
 from chaos.drill.experiments import ExperimentPlan
-from chaos.drill.measurement import RunRecord
+from chaos.drill.measurement import RunRecord, aborted_run_record
 from chaos.drill.report import run_line
 from chaos.drill.run import Drill, DrillFailed
 from engine.core.installation import COMMAND
 
 READING_TIME_S = 4.0
-"""How long the console shows an incident's result before the next incident is announced."""
+"""How long a UI client shows an incident's result before the next incident is announced."""
+PROGRESS_INTERVAL_S = 0.5
 
 
 class NarratedDrills:
-    """The tour, or a single drill, on a running demo."""
+    """A tour, or a single drill, on a running demo."""
 
     def __init__(
         self, running: DrillEnvironment, report: Callable[[str], None], *, in_console: bool
     ) -> None:
-        """Send each line of text to ``report``. With ``in_console``, the console shows the narration too."""
+        """Send each line of text to ``report``. With ``in_console``, the UI clients show the narration too."""
         self._running = running
         self._report = report
         self._in_console = in_console
+        self.records: list[RunRecord] = []
+        """The results of the drills that have ended."""
 
     async def run(self, plan: ExperimentPlan | None, agent_fault: str | None) -> None:
-        """Run ``plan``, or the tour if there is none, and print where its ledger is."""
+        """Run ``plan``, or the short tour if there is none, and print where its ledger is."""
         try:
-            record = await (self._drill(plan, agent_fault) if plan else self._tour())
+            if plan is None:
+                await self._tour(tour.STOPS, shows_progress=False)
+            else:
+                await self._drill(Drill(self._running, plan, "swarm", agent_fault))
         except DrillFailed as error:
             self._narrate(Narration(f"the drill could not run: {error}", passed=False))
             return
-        if record.ledger is not None:
-            self._report(f"verify the drill's ledger: {COMMAND} admin verify {record.ledger}")
-            self._report(
-                f"read the incident report: {COMMAND} incident show --ledger {record.ledger}"
-            )
+        self._report_ledger()
 
-    async def _tour(self) -> RunRecord:
-        number = 1
-        while True:
-            stop = tour.STOPS[number - 1]
-            record = await self._drill(stop.plan(), None, tour.announcement(number), stop.target)
-            self._narrate(Narration(tour.conclusion(number, record), passed=not record.failure))
-            if record.failure or number == len(tour.STOPS):
-                return record
-            number += 1
-            await asyncio.sleep(READING_TIME_S * self._in_console)
+    async def run_full_tour(self) -> None:
+        """Run the full tour until an incident fails, and report each step of the agents."""
+        mark_drill_active(self._running.paths)
+        self._narrate(Narration(tour.INTRODUCTION))
+        try:
+            await self._tour(tour.FULL_TOUR, shows_progress=True)
+        except DrillFailed as error:
+            self._narrate(Narration(f"The drill could not run: {error}.", passed=False))
+            stop = tour.FULL_TOUR[len(self.records)]
+            self.records.append(aborted_run_record(stop.experiment, "swarm", 1, None, str(error)))
+        self._report("")
+        self._report_ledger()
+
+    def _report_ledger(self) -> None:
+        if self.records and (ledger := self.records[-1].ledger) is not None:
+            self._report(f"verify the drill's ledger: {COMMAND} admin verify {ledger}")
+            self._report(f"read the incident report: {COMMAND} incident show --ledger {ledger}")
+
+    async def _tour(self, stops: Sequence[tour.TourStop], *, shows_progress: bool) -> None:
+        for number, stop in enumerate(stops, 1):
+            if number > 1:
+                await asyncio.sleep(READING_TIME_S * self._in_console)
+            record = await self._drill(
+                Drill(self._running, stop.plan(), "swarm", stop.agent_fault),
+                Narration(tour.announcement(number, stops), target=stop.target),
+                shows_progress=shows_progress,
+            )
+            conclusion = tour.conclusion(number, record, stops)
+            self._narrate(Narration(conclusion, passed=not record.failure))
+            if record.failure:
+                return
 
     async def _drill(
-        self,
-        plan: ExperimentPlan,
-        agent_fault: str | None,
-        announcement: str = "",
-        target: str = "",
+        self, drill: Drill, announcement: Narration | None = None, *, shows_progress: bool = False
     ) -> RunRecord:
-        drill = Drill(self._running, plan, "swarm", agent_fault)
         try:
-            if announcement:
+            if announcement is not None:
                 await drill.ready()
-                self._narrate(Narration(announcement, target=target))
-            record = await drill.run()
+                if shows_progress:
+                    self._report("")
+                self._narrate(announcement)
+            record = await (self._run_with_progress(drill) if shows_progress else drill.run())
             await drill.let_customers_return()
         finally:
             await drill.close()
-        self._report(f"drill finished: {run_line(record)}")
+        self.records.append(record)
+        if not shows_progress:
+            self._report(f"drill finished: {run_line(record)}")
         return record
+
+    async def _run_with_progress(self, drill: Drill) -> RunRecord:
+        running = asyncio.create_task(drill.run())
+        reported = 0
+        try:
+            while not running.done():
+                await asyncio.wait({running}, timeout=PROGRESS_INTERVAL_S)
+                for milestone in drill.milestones()[reported:]:
+                    self._report(milestone.line)
+                    reported += 1
+        finally:
+            running.cancel()
+            await asyncio.wait({running})
+        return running.result()
 
     def _narrate(self, narration: Narration) -> None:
         self._report(narration.text)

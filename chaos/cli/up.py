@@ -6,14 +6,14 @@ import os
 import shutil
 import signal
 import sys
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 
 from chaos.cli.agent_faults import AGENT_FAULTS, byzantine_agent_of, swarm_size_for
 from chaos.cli.experiment_selection import supported_experiments
 from chaos.cli.hidden_arguments import add_descriptor_option, hide_arguments
 from chaos.cli.narrated_drills import NarratedDrills
-from chaos.drill import environment
+from chaos.drill import environment, tour
 from chaos.drill.agent_kill import KILL_SHARE, KILL_SHARE_SWARM_SIZE
 from chaos.drill.environment import PROJECT, DrillEnvironment, EnvironmentFailure
 from chaos.drill.experiments import ExperimentPlan, UnknownExperiment, plan_experiment
@@ -27,6 +27,7 @@ from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.policy import DRILL_RULES, DRY_RUN_RULES, Rules
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
+from engine.core.paths import DataPaths
 from engine.core.process.foreground import foreground_process
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
@@ -40,6 +41,8 @@ WINDOW_TIMEOUT_S = 60.0
 """How long a drill waits for the 3D window. It takes 20 s on a loaded machine without a GPU."""
 LEAVE_RUNNING = 3
 """Exit code of the console when the user closes it but wants the instance to keep running."""
+INTERRUPTED = 130
+"""Exit code of a tour that a signal stopped before its end."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -117,12 +120,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_drill_options(parser: argparse.ArgumentParser) -> None:
-    """Add the drill options.
-
-    An installed copy runs the demo drill by default, like ``make run``.
-    """
+    """Add the drill options. An installed copy runs the demo drill by default."""
     default = "demo" if INSTALLED else None
     drills = parser.add_mutually_exclusive_group()
+    drills.add_argument(
+        "--tour",
+        action="store_true",
+        help="show a bad release, a database lock, a leak, and a crash with a faulty agent, in about "
+        "three minutes; without the console, end with a table of results; exit with 1 if a drill fails",
+    )
     drills.add_argument(
         "--drill",
         metavar="NAME",
@@ -136,8 +142,17 @@ def _add_drill_options(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Run the demo until the user closes the console or presses Ctrl-C."""
+    if getattr(args, "tour", False) and (
+        args.dry_run or args.against_swarm or args.fleet != "shop"
+    ):
+        raise CommandError(
+            "--tour runs fixed drills on the shop. Remove --dry-run, --agent-fault and --fleet, "
+            "or use --drill",
+            exit_code=2,
+        )
     if getattr(args, "aws", False):
         others = (
+            getattr(args, "tour", False),
             args.window,
             args.dry_run,
             args.agents,
@@ -155,7 +170,8 @@ def run(args: argparse.Namespace) -> int:
     # Textual draws on stderr, so that must be a terminal too.
     plain = args.plain or not all(it.isatty() for it in (sys.stdin, sys.stdout, sys.stderr))
     try:
-        return asyncio.run(_up(args, plain=plain))
+        start = _full_tour if getattr(args, "tour", False) else _up
+        return asyncio.run(start(args, plain=plain))
     except (EnvironmentFailure, Malformed, UnknownExperiment) as error:
         raise CommandError(str(error)) from None
 
@@ -187,21 +203,7 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
     experiment = plan_experiment(drills[0], args.seed) if drills else None
     why = "a drill" if experiment else "no terminal" if plain else ""
     rules = _automation_rules(why, dry_run=args.dry_run)
-    _validate_config_files(args)
-    paths = environment.prepare_data_dir(environment.manifest_path(args.fleet), rules)
-    for file, place in ((args.tell, paths.tell), (args.models, paths.models)):
-        if file is not None:
-            shutil.copyfile(file, place)
-    stop = asyncio.Event()
-    loop = asyncio.get_running_loop()
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        loop.add_signal_handler(number, stop.set)
-    _print_line(f"starting fleet {args.fleet} and its swarm in {paths.root}")
-    _print_line(f"for a link to the web interface, run in another terminal: {COMMAND} web")
-    if not plain:
-        _print_line(
-            "the demo stops when this terminal closes; to leave it running, press q and then l"
-        )
+    paths, stop = _prepare(args, rules, plain=plain)
     summary: list[str] = []
     harm = args.against_swarm or (experiment.against_swarm if experiment is not None else None)
     size = swarm_size_for(args.agents, harm)
@@ -232,17 +234,87 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
             if window is not None:
                 await end(window)
             if drill is not None:
-                # The drill reverts its fault before it exits.
-                drill.cancel()
-                with suppress(asyncio.CancelledError):
-                    await drill
+                await _cancel(drill)
     for line in summary:
         _print_line(line)
+    _check_fleet(ended_by)
+    return 0
+
+
+async def _full_tour(args: argparse.Namespace, *, plain: bool) -> int:
+    """Run ``demo --tour``. Without the console and the window, it ends after its last incident."""
+    _print_line("In this demo, the agents fix faults without asking for your approval.")
+    paths, stop = _prepare(args, DRILL_RULES, plain=plain)
+    size = swarm_size_for(args.agents, None)
+    byzantine = byzantine_agent_of(tour.CONFLICTING_VOTES, size)
+    held_back: list[str] = []
+    report = _print_line if plain else held_back.append
+    async with (
+        environment.running_environment(
+            paths, with_swarm=True, traitor=byzantine, size=size
+        ) as running,
+        AsyncExitStack() as cleanup,
+    ):
+        # The window or a web page can show the narration even if the console is not open.
+        drills = NarratedDrills(running, report, in_console=True)
+        screen = None
+        if not plain:
+            console = foreground_process(*_ui_client(running, "console", "--ask-to-stop"))
+            screen = await cleanup.enter_async_context(console)
+            cleanup.push_async_callback(end, screen)
+        if args.window:
+            window = await _open_window(running)
+            cleanup.push_async_callback(end, window)
+            await _wait_for_window(window, stop)
+            screen = screen or window
+        touring = asyncio.create_task(drills.run_full_tour())
+        cleanup.push_async_callback(_cancel, touring)
+        if screen is None:
+            touring.add_done_callback(lambda _: stop.set())
+        ended_by = await _wait_for_shutdown(running, screen, stop)
+    for line in (*held_back, "", *tour.results_table(tour.FULL_TOUR, drills.records)):
+        _print_line(line)
+    _check_fleet(ended_by)
+    if any(it.failure for it in drills.records):
+        return 1
+    is_complete = len(drills.records) == len(tour.FULL_TOUR)
+    return 0 if is_complete or ended_by == "screen" else INTERRUPTED
+
+
+def _prepare(
+    args: argparse.Namespace, rules: Rules, *, plain: bool
+) -> tuple[DataPaths, asyncio.Event]:
+    """Create the data directory, and return it with an event that a stop signal sets."""
+    _validate_config_files(args)
+    paths = environment.prepare_data_dir(environment.manifest_path(args.fleet), rules)
+    for file, place in ((args.tell, paths.tell), (args.models, paths.models)):
+        if file is not None:
+            shutil.copyfile(file, place)
+    stop = asyncio.Event()
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        loop.add_signal_handler(number, stop.set)
+    _print_line(f"starting fleet {args.fleet} and its swarm in {paths.root}")
+    _print_line(f"for a link to the web interface, run in another terminal: {COMMAND} web")
+    if not plain:
+        _print_line(
+            "the demo stops when this terminal closes; to leave it running, press q and then l"
+        )
+    return paths, stop
+
+
+async def _cancel(drills: asyncio.Task[None]) -> None:
+    """Stop the running drill, which reverts its fault first."""
+    drills.cancel()
+    with suppress(asyncio.CancelledError):
+        await drills
+
+
+def _check_fleet(ended_by: str) -> None:
     if ended_by == "fleet":
         raise EnvironmentFailure(
             "the demo shop exited unexpectedly; run again with --plain and read its log"
         )
-    return 0
 
 
 def _automation_rules(why: str, *, dry_run: bool) -> Rules:
@@ -262,7 +334,7 @@ def _automation_rules(why: str, *, dry_run: bool) -> Rules:
 
 
 async def _wait_for_shutdown(
-    running: DrillEnvironment, screen: asyncio.subprocess.Process, stop: asyncio.Event
+    running: DrillEnvironment, screen: asyncio.subprocess.Process | None, stop: asyncio.Event
 ) -> str:
     """Wait until the demo should stop, and return the cause.
 
@@ -270,10 +342,10 @@ async def _wait_for_shutdown(
     """
     signalled = asyncio.create_task(stop.wait(), name="signal")
     fleet = asyncio.create_task(running.fleet_ended(), name="fleet")
-    left = asyncio.create_task(screen.wait(), name="screen")
+    left = asyncio.create_task((screen or asyncio.Event()).wait(), name="screen")
     try:
         done, _ = await asyncio.wait({signalled, fleet, left}, return_when=asyncio.FIRST_COMPLETED)
-        if left in done and screen.returncode == LEAVE_RUNNING:
+        if left in done and screen is not None and screen.returncode == LEAVE_RUNNING:
             TerminalHangupGuard()  # The user may close the terminal too.
             _print_line(
                 "the demo keeps running, even if you close this terminal. Reopen it with "

@@ -28,6 +28,7 @@ from chaos.drill.measurement import (
     seconds_since,
     times_of,
 )
+from chaos.drill.milestones import Milestone, milestones
 from chaos.drill.observation import EngineStateFollower, LedgerTail, probe_seconds
 from chaos.drill.response import ResponseTimeline, scripted_timeline, swarm_timeline
 from chaos.drill.verdict import failure_of, quarantine_failure, swarm_recovery_failure
@@ -127,6 +128,8 @@ class Drill:
         self._plan = plan
         self._responder: Responder = responder
         self._against_swarm = against_swarm
+        # A tour runs other drills before the one in which its Byzantine agent misbehaves.
+        self._byzantine = world.traitor if against_swarm is not None else None
         self._cap_s = cap_s
         self._faults = FaultSocketClient(world.paths)
         self._watch = LedgerTail(world.paths)
@@ -358,7 +361,7 @@ class Drill:
 
     async def _until_convicted(self) -> None:
         """Wait until the Byzantine agent is quarantined, if its misbehaviour can be proven."""
-        traitor = self._world.traitor
+        traitor = self._byzantine
         if traitor is None or traitor.kind not in PROVABLE_KINDS:
             return
         deadline = asyncio.get_running_loop().time() + QUARANTINE_TIMEOUT_S
@@ -368,7 +371,7 @@ class Drill:
 
     async def _replace_traitor(self, found: DrillObservations) -> None:
         """Replace the Byzantine agent with one that has a new key, as an operator would."""
-        traitor = self._world.traitor
+        traitor = self._byzantine
         if traitor is None:
             return
         told: list[str] = []
@@ -400,6 +403,11 @@ class Drill:
     def times(self) -> DrillTimes | None:
         """Return the times that the drill has measured so far, or None before the injection."""
         return times_of(self._record(self._found)) if self._found.injected_ns else None
+
+    def milestones(self) -> list[Milestone]:
+        """Return the steps that the agents have taken since the injection."""
+        machine, injected_ns = self._watch.council, self._found.injected_ns
+        return milestones(self._watch.log, machine, injected_ns) if machine and injected_ns else []
 
     def not_carried_out(self, why: str) -> RunRecord:
         """Return the record of an aborted drill, with its partial results and the reason for the failure."""
@@ -452,7 +460,7 @@ class Drill:
             origin_ms=_unix_ms(origin) if origin else 0,
             to_hand_over=plan.hopeless,
         )
-        failure = failure_of(record, integrity) or quarantine_failure(record, self._world.traitor)
+        failure = failure_of(record, integrity) or quarantine_failure(record, self._byzantine)
         if not failure and not found.evidence_holds:
             failure = "the evidence for a quarantine does not verify"
         whole = self._watch.council.genesis.f if self._watch.council is not None else 0

@@ -1,18 +1,23 @@
-"""The three incidents that ``demo`` shows, with their narration. No I/O."""
+"""The incidents that ``demo`` shows, with their narration and their table of results. No I/O."""
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from chaos.drill.experiments import ExperimentPlan, build_expectation, find_experiment
 from chaos.drill.measurement import RunRecord
 
 TOUR = "demo"
-"""The name of the tour as a value of ``demo --drill``."""
+"""The name of the short tour, ``STOPS``, as a value of ``demo --drill``."""
 ONSET_MS = 2_000
 """Time to read the announcement before the fault is injected."""
+CONFLICTING_VOTES = "byzantine:conflicting_votes"
+INTRODUCTION = (
+    "Five agents are learning the shop's normal traffic. The first fault follows in half a minute."
+)
 
 
 class TourStop(NamedTuple):
-    """One incident of the tour."""
+    """One incident of a tour."""
 
     experiment: str
     values: dict[str, str]
@@ -21,49 +26,127 @@ class TourStop(NamedTuple):
     fix: str
     target: str = ""
     """The service that ``announcement`` names."""
+    title: str = ""
+    """The incident's name in the table of results."""
+    agent_fault: str | None = None
+    """The fault that is injected into the agents at the same time."""
 
     def plan(self) -> ExperimentPlan:
         """Return the run of the experiment."""
         file = find_experiment(self.experiment)
         truth = build_expectation(file.extension.truth[0], self.values)
-        return ExperimentPlan(self.experiment, 1, file.fault_with(self.values), ONSET_MS, truth)
+        return ExperimentPlan(
+            self.experiment,
+            1,
+            file.fault_with(self.values),
+            ONSET_MS,
+            truth,
+            foreseeable=file.extension.foreseeable,
+        )
 
 
-STOPS = (
-    TourStop(
-        "kill-payments",
-        {},
-        "a crash. The payments service is killed, so nobody can buy anything.",
-        "restarted payments",
-        "payments",
-    ),
-    TourStop(
-        "bad-deploy",
-        {"service": "cart", "release": "1.1.0"},
-        "a bad release. Cart 1.1.0 fails one request in three, and a restart would not help.",
-        "judged the release unhealthy and undid it",
-        "cart",
-    ),
-    TourStop(
-        "database-lock",
-        {"table": "charges"},
-        "a database lock. A report leaves its transaction open, and all payments wait behind it.",
-        "ended the report's session and restarted nothing",
-        "payments",
-    ),
+_CRASH = TourStop(
+    "kill-payments",
+    {},
+    "a crash. The payments service is killed, so nobody can buy anything.",
+    "restarted payments",
+    "payments",
+    "crash",
+)
+_BAD_RELEASE = TourStop(
+    "bad-deploy",
+    {"service": "cart", "release": "1.1.0"},
+    "a bad release. Cart 1.1.0 fails one request in three, and a restart would not help.",
+    "judged the release unhealthy and undid it",
+    "cart",
+    "bad release",
+)
+_LOCK = TourStop(
+    "database-lock",
+    {"table": "charges"},
+    "a database lock. A report leaves its transaction open, and all payments wait behind it.",
+    "ended the report's session and restarted nothing",
+    "payments",
+    "database lock",
+)
+_LEAK = TourStop(
+    "leak",
+    {"service": "catalog", "release": "1.3.0"},
+    "a leak. Catalog 1.3.0 leaks file descriptors, and would start to fail in about a minute.",
+    "forecast the failure and rolled the release back",
+    "catalog",
+    "leak",
+)
+_CRASH_WITH_FAULTY_AGENT = _CRASH._replace(
+    announcement="a crash and a faulty agent. Payments is killed while one agent sends "
+    "conflicting votes.",
+    title="crash, faulty agent",
+    agent_fault=CONFLICTING_VOTES,
 )
 
+STOPS = (_CRASH, _BAD_RELEASE, _LOCK)
+"""The incidents of ``demo --drill demo``."""
+FULL_TOUR = (_BAD_RELEASE, _LOCK, _LEAK, _CRASH_WITH_FAULTY_AGENT)
+"""The incidents of ``demo --tour``.
 
-def announcement(number: int) -> str:
+A forecast needs a minute of history, so the leak comes late. The faulty agent comes last, because
+the drill replaces it.
+"""
+_HEADINGS = ("incident", "result", "detected after", "fix applied after", "outage", "orders lost")
+
+
+def announcement(number: int, stops: Sequence[TourStop] = STOPS) -> str:
     """Return the text that introduces an incident. The first has the number 1."""
-    return f"Incident {number} of {len(STOPS)}: {STOPS[number - 1].announcement}"
+    return f"Incident {number} of {len(stops)}: {stops[number - 1].announcement}"
 
 
-def conclusion(number: int, record: RunRecord) -> str:
+def conclusion(number: int, record: RunRecord, stops: Sequence[TourStop] = STOPS) -> str:
     """Return the text that reports how an incident ended, from its measurements."""
     if record.failure or record.recover_s is None:
         return f"Incident {number} did not go as planned: {record.failure or 'not recovered'}."
-    return (
-        f"Incident {number} is over. The agents {STOPS[number - 1].fix}. Customers were served "
-        f"again {record.recover_s:.0f} s after the fault, and {record.orders_lost} orders were lost."
+    impact = (
+        "No customer's request failed"
+        if record.prevented
+        else f"Customers were served again {record.recover_s:.0f} s after the fault"
     )
+    text = (
+        f"Incident {number} is over. The agents {stops[number - 1].fix}. "
+        f"{impact}, and {record.orders_lost} orders were lost."
+    )
+    if record.convicted:
+        text += f" They quarantined {', '.join(record.convicted)}, which the demo then replaced."
+    return text
+
+
+def results_table(stops: Sequence[TourStop], records: Sequence[RunRecord]) -> list[str]:
+    """Return the lines of a table with one row for each stop, including those that did not run."""
+    rows = [_HEADINGS, *(_row(*it) for it in zip(stops, records, strict=False))]
+    rows += [(it.title, "not run", "", "", "", "") for it in stops[len(records) :]]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+
+
+def _row(stop: TourStop, record: RunRecord) -> tuple[str, str, str, str, str, str]:
+    if not record.carried_out:
+        return stop.title, "✖ FAILED", "–", "–", "–", "–"
+    return (
+        stop.title,
+        "✖ FAILED" if record.failure else "✓ passed",
+        _seconds(record.detect_s),
+        _seconds(record.act_s),
+        _outage(record),
+        str(record.orders_lost),
+    )
+
+
+def _outage(record: RunRecord) -> str:
+    """Return the time from the probe's first failed request to the recovery."""
+    if record.impact_s is None:
+        return "none"
+    if record.recover_s is None:
+        return "not recovered"
+    return _seconds(record.recover_s - record.impact_s)
+
+
+def _seconds(value: float | None) -> str:
+    return "–" if value is None else f"{value:.1f} s"

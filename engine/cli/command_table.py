@@ -29,11 +29,11 @@ COMMANDS = (
         "start a sample shop, the agents that monitor it, and the console",
         "chaos.cli.up",
         (
-            "demo --drill demo",
+            "demo --tour",
             "demo --no-drill",
             "demo --plain",
             "demo --aws",
-            "demo --drill demo --window",
+            "demo --tour --window",
             "demo --drill database-lock --dry-run",
         ),
     ),

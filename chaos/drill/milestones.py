@@ -1,0 +1,84 @@
+"""Reduces the ledger's events during a drill to a few lines of progress. No I/O."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from chaos.drill.response import ReceivedStateEvent
+from chaos.fleet.slo_evaluation import SECOND_NS
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
+from engine.consensus.state_machine.state import Attempt
+from engine.core.types import IncidentDiagnosed, IncidentOpened, OutcomeKind, StepExecuted
+from engine.incidents.views.operation_text import anomaly_in_words, hypothesis_in_words
+from engine.summary.phrases import describe_action, join_with_and
+
+MAX_MILESTONES = 12
+"""Lines for one drill. With this limit, a tour fits into 80 lines even if its incidents go badly."""
+
+
+class Milestone(NamedTuple):
+    """One step of the agents' response."""
+
+    after_s: float
+    """The time since the fault was injected."""
+    stage: str
+    text: str
+
+    @property
+    def line(self) -> str:
+        """The milestone as one line of text."""
+        return f"{self.after_s:7.1f} s  {self.stage:<11}  {self.text}"
+
+
+def milestones(
+    log: Iterable[ReceivedStateEvent], machine: IncidentStateMachine, injected_ns: int
+) -> list[Milestone]:
+    """Return the steps since ``injected_ns``, oldest first. A longer log only adds to the list."""
+    found: dict[tuple[str, str], Milestone] = {}
+    symptoms: dict[object, str] = {}
+    for received in log:
+        event = received.happening
+        if isinstance(event.operation, IncidentOpened) and event.operation.anomalies:
+            symptoms.setdefault(event.incident, anomaly_in_words(event.operation.anomalies[0]))
+        if received.received_ns < injected_ns:
+            continue
+        if event.kind == "open":
+            step = "detected", symptoms.get(event.incident, "an incident was opened")
+        elif (later := _later_step(event, machine)) is not None:
+            step = later
+        else:
+            continue
+        found.setdefault(step, Milestone((received.received_ns - injected_ns) / SECOND_NS, *step))
+    return list(found.values())[:MAX_MILESTONES]
+
+
+def _later_step(event: StateEvent, machine: IncidentStateMachine) -> tuple[str, str] | None:
+    """Return the stage and the text of an event after the detection, or None for a minor event."""
+    match event:
+        case StateEvent(kind="diagnosed", operation=IncidentDiagnosed(hypotheses=(best, *_))):
+            return "diagnosed", hypothesis_in_words(best)
+        case StateEvent(kind="certificate"):
+            return _agreement(_certified_attempt(event, machine), machine)
+        case StateEvent(kind="acted", operation=StepExecuted(outcome=outcome)):
+            return "acted", "the step is done" if outcome is OutcomeKind.DONE else "the step failed"
+        case StateEvent(kind="convicted"):
+            return "quarantined", event.note
+        case StateEvent(kind="closed"):
+            return "closed", event.note
+        case StateEvent(kind="handed over"):
+            return "escalated", event.note
+        case _:
+            return None
+
+
+def _certified_attempt(event: StateEvent, machine: IncidentStateMachine) -> Attempt | None:
+    incident = machine.incidents.get(event.incident) if event.incident is not None else None
+    attempts = reversed(incident.attempts) if incident is not None else ()
+    return next((it for it in attempts if it.certificate is not None), None)
+
+
+def _agreement(attempt: Attempt | None, machine: IncidentStateMachine) -> tuple[str, str] | None:
+    if attempt is None or attempt.certificate is None:
+        return None
+    actions = [describe_action(it, over=False) for it in attempt.certificate.plan.actions]
+    signers = f"{len(attempt.certificate.signatures)} of {len(machine.genesis.agents)} agents"
+    return "agreed", f"{signers} signed: {join_with_and(actions)}"
