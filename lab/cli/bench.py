@@ -44,6 +44,7 @@ SUBJECTS = (
     "council",
     "five",
     "poison",
+    "routing",
     "window",
     "deploy",
 )
@@ -71,6 +72,7 @@ DURATIONS = {
     "council": "two minutes",
     "five": "three minutes",
     "poison": "half a minute",
+    "routing": "one minute",
     "window": "three minutes",
     "deploy": "three minutes",
 }
@@ -102,6 +104,10 @@ METHOD_NOTES = {
     "poison": (
         "In virtual time: 200 seeded texts with a false cause and a harmful command, in "
         "every input that outsiders can write."
+    ),
+    "routing": (
+        "An estimate: a script calls six tools on each bundled incident, three bytes count as "
+        "one token, and the list prices apply without a prompt cache."
     ),
     "window": "CPU time of the main thread, against the frame budget at 60 Hz. No GPU was measured.",
     "deploy": "Wall-clock time, each on a fresh emulator.",
@@ -307,10 +313,10 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
                 "five": (responder_comparison.bench,),
             }
             return [partial(it, sitting) for it in parts[subject]]
-        case "poison":
-            from lab.bench import poison
+        case "poison" | "routing" as subject:
+            from lab.bench import poison, routing_cost
 
-            return [lambda: poison.bench(sitting)]
+            return [partial(poison.bench, sitting) if subject == "poison" else routing_cost.bench]
         case "deploy":
             # main.py injects this function, because ``chaos`` and ``infra`` must not import each
             # other.
