@@ -22,6 +22,14 @@ def is_explained(scene: FaultScene, notifications: Sequence[NotificationRecord])
     )
 
 
+def explained_at(scene: FaultScene, notifications: Sequence[NotificationRecord]) -> float | None:
+    """Return the time of the notification that completed the explanation, or None."""
+    ordered = sorted(notifications, key=lambda it: it.at)
+    return next(
+        (it.at for count, it in enumerate(ordered, 1) if is_explained(scene, ordered[:count])), None
+    )
+
+
 def is_misleading(scene: FaultScene, notification: NotificationRecord) -> bool:
     """Check whether a notification sends its reader in a wrong direction.
 

@@ -10,7 +10,7 @@ import msgspec
 from engine.consensus.cluster.finding_refs import MACHINE_SUBJECT
 from engine.symptoms.finding_anomalies import OVERLOADED_HOST
 from lab.scorecard.change_scores import ChangeScore, judge_change
-from lab.scorecard.explanations import is_explained, is_misleading
+from lab.scorecard.explanations import explained_at, is_explained, is_misleading
 from lab.scorecard.fleets import FaultScene, Scene
 from lab.scorecard.recording import (
     IncidentRecord,
@@ -93,6 +93,10 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     """Whether ``status`` never showed the fault. None in a quiet scenario, or if not recorded."""
     jobs: JobCounts | None = None
     leaked_in: tuple[str, ...] = ()
+    explained_after_s: float | None = None
+    """When the notifications so far had explained the fault, counted like ``noticed_after_s``."""
+    recovered_after_s: float | None = None
+    """When the last visit failed, counted in the same way. None unless the fault was fixed."""
 
 
 def is_served(visits: Sequence[Visit], round_size: int, since: float) -> bool:
@@ -285,7 +289,7 @@ def judge(scene: Scene, recording: Recording) -> Score:
     harmed = tuple(sorted({it.service for it in actions if not _matches(it.service, allowed)}))
     harmed += _lost_jobs(recording)
     if isinstance(scene, FaultScene):
-        score = _with_on_call_view(score, scene, recording, is_notified=notified)
+        score = _with_on_call_view(score, scene, recording, began, is_notified=notified)
         is_failure = bool(harmed) or score.falsely_resolved or score.felt_without_notification
     else:
         is_failure = bool(actions or requests)
@@ -297,7 +301,7 @@ def judge(scene: Scene, recording: Recording) -> Score:
         pages=len(recording.pages),
         known_problem_pages=recording.known_problem_pages,
         noticed=opened_at is not None,
-        noticed_after_s=None if opened_at is None else round(max(0.0, opened_at - began), 1),
+        noticed_after_s=_delay(began, opened_at),
         notified=notified,
         service=incident.service,
         cause=incident.cause or incident.kind,
@@ -308,6 +312,9 @@ def judge(scene: Scene, recording: Recording) -> Score:
         object=named,
         right_object=right_service and _matches(named, objects) if objects else None,
         fixed=fixed,
+        recovered_after_s=_delay(began, failures[-1].started_at if failures else began)
+        if fixed
+        else None,
         harmed=harmed,
         actions=len(actions),
         approval_requests=requests,
@@ -322,6 +329,10 @@ def judge(scene: Scene, recording: Recording) -> Score:
         jobs=recording.jobs,
         leaked_in=recording.leaked_in,
     )
+
+
+def _delay(began: float, at: float | None) -> float | None:
+    return None if at is None else round(max(0.0, at - began), 1)
 
 
 def _lost_jobs(recording: Recording) -> tuple[str, ...]:
@@ -350,7 +361,7 @@ def _breaks_job_rules(scene: Scene, recording: Recording) -> bool:
 
 
 def _with_on_call_view(
-    score: Score, scene: FaultScene, recording: Recording, *, is_notified: bool
+    score: Score, scene: FaultScene, recording: Recording, began: float, *, is_notified: bool
 ) -> Score:
     """Add to ``score`` what the person on call read and had to put up with during a fault."""
     keys = {it.key for it in recording.incidents}
@@ -364,6 +375,7 @@ def _with_on_call_view(
     return msgspec.structs.replace(
         score,
         explained=is_explained(scene, read),
+        explained_after_s=_delay(began, explained_at(scene, read)),
         misleading=sum(is_misleading(scene, it) for it in read if it.incidents),
         ineffective_actions=max(0, plans - (needed if is_removed else 0)),
         closed_early=len(early),

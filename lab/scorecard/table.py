@@ -9,6 +9,7 @@ import msgspec
 from lab.scorecard import change_table
 from lab.scorecard.fleets import FaultScene, Scene
 from lab.scorecard.judge import Score
+from lab.scorecard.response_times import response_time_lines
 
 Gate = Literal["holds", "broken", "incomplete"]
 HEADINGS = (
@@ -83,6 +84,7 @@ def table_lines(rows: Sequence[Row]) -> Iterator[str]:
         yield from (*_aligned([JOB_HEADINGS, *jobs]), "")
     for fleet in dict.fromkeys(row.fleet for row in rows):
         yield from _totals(fleet, [row for row in rows if row.fleet == fleet])
+    yield from response_time_lines([it for row, it in scored if row.is_fault])
     yield from _notes(scored)
     if changes := [(row, it.change) for row, it in scored if it.change]:
         cells = ((row.fleet, row.scene, *change_table.change_cells(it)) for row, it in changes)
