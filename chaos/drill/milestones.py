@@ -7,7 +7,13 @@ from chaos.drill.response import ReceivedStateEvent
 from chaos.fleet.slo_evaluation import SECOND_NS
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.consensus.state_machine.state import Attempt
-from engine.core.types import IncidentDiagnosed, IncidentOpened, OutcomeKind, StepExecuted
+from engine.core.types import (
+    EquivocationProven,
+    IncidentDiagnosed,
+    IncidentOpened,
+    OutcomeKind,
+    StepExecuted,
+)
 from engine.incidents.views.operation_text import anomaly_in_words, hypothesis_in_words
 from engine.summary.phrases import describe_action, join_with_and
 
@@ -59,7 +65,12 @@ def _later_step(event: StateEvent, machine: IncidentStateMachine) -> tuple[str, 
         case StateEvent(kind="certificate"):
             return _agreement(_certified_attempt(event, machine), machine)
         case StateEvent(kind="acted", operation=StepExecuted(outcome=outcome)):
-            return "acted", "the step is done" if outcome is OutcomeKind.DONE else "the step failed"
+            return (
+                "acted",
+                "the fix was applied" if outcome is OutcomeKind.DONE else "the fix failed",
+            )
+        case StateEvent(kind="convicted", operation=EquivocationProven(culprit=culprit)):
+            return "quarantined", f"{culprit} signed two conflicting messages"
         case StateEvent(kind="convicted"):
             return "quarantined", event.note
         case StateEvent(kind="closed"):

@@ -107,6 +107,22 @@ async def test_a_release_is_the_only_change_and_is_reverted_through_its_link(
     assert shop.generation("cart").release == "1.1.0"
 
 
+async def test_a_rollback_through_the_supervisor_fails_no_request(shop, actuator):
+    catalog = ServiceName("catalog")
+    await put_in(shop, DeployRelease("catalog", "1.0.1"))
+    seconds = len(shop.load_log())
+    await until(lambda: len(shop.load_log()) > seconds + 3, 60)
+    await until(lambda: not any(it.bad for it in shop.load_log()[-3:]), 60)
+    failed = shop.failed_requests()
+
+    await actuator.perform(RollBack(catalog, shop.generation("catalog"), "1.0.0"))
+
+    seconds = len(shop.load_log())
+    await until(lambda: len(shop.load_log()) > seconds + 1, 60)
+    assert shop.generation("catalog").release == "1.0.0"
+    assert shop.failed_requests() == failed
+
+
 async def test_a_bad_configuration_is_reported_and_reverted_as_a_user_defined_parameter(
     shop: RunningShop, actuator: Actuator
 ) -> None:

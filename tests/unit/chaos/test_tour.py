@@ -4,6 +4,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from chaos.drill import tour
 from chaos.drill.active_marker import (
@@ -14,6 +15,7 @@ from chaos.drill.active_marker import (
 )
 from chaos.drill.engine_drills import DRILL_BANNER, DrillLauncher
 from chaos.drill.environment import manifest_path, prepare_data_dir
+from chaos.drill.measurement import aborted_run_record
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.types import FaultKind
 
@@ -45,3 +47,43 @@ def test_the_drill_status_has_the_announcement_and_then_the_result(
 
     mark_drill_active(paths)
     assert launcher.row.text == DRILL_BANNER
+
+
+def record_with(**fields):
+    aborted = aborted_run_record("leak", "swarm", 1, "catalog", "")
+    return replace(aborted, carried_out=True, detect_s=2.0, act_s=3.0, **fields)
+
+
+def test_the_full_tour_adds_a_foreseeable_leak_and_ends_with_a_faulty_agent():
+    stops = [(it.plan().expectation.kind, it.plan().foreseeable) for it in tour.FULL_TOUR]
+
+    assert stops == [
+        (FaultKind.BAD_DEPLOY, False),
+        (FaultKind.LOCKED, False),
+        (FaultKind.LEAK, True),
+        (FaultKind.CRASH, False),
+    ]
+    assert [it.agent_fault for it in tour.FULL_TOUR] == [None] * 3 + [tour.CONFLICTING_VOTES]
+
+
+def test_the_table_shows_outages_failures_and_incidents_that_did_not_run():
+    records = [
+        record_with(impact_s=0.5, recover_s=8.0),
+        record_with(recover_s=4.0, prevented=True),
+        record_with(impact_s=0.5, failure="not recovered"),
+    ]
+
+    assert [" ".join(it.split()) for it in tour.results_table(tour.FULL_TOUR, records)[1:]] == [
+        "bad release ✓ passed 2.0 s 3.0 s 7.5 s 0",
+        "database lock ✓ passed 2.0 s 3.0 s none 0",
+        "leak ✖ FAILED 2.0 s 3.0 s not recovered 0",
+        "crash, faulty agent not run",
+    ]
+
+
+def test_a_leak_that_failed_requests_is_not_reported_as_prevented():
+    late = tour.conclusion(3, record_with(impact_s=30.0, recover_s=31.0), tour.FULL_TOUR)
+    early = tour.conclusion(3, record_with(recover_s=31.0, prevented=True), tour.FULL_TOUR)
+
+    assert "served again 31 s after the fault" in late
+    assert "No customer's request failed" in early
