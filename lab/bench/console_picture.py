@@ -29,14 +29,16 @@ def console_svg(
     else:
         state, row = choose_moment(read_recording(ledger), at_s, number)
         recording = StreamRecording(name, (RecordedState(0, with_incident(state, row.key)),))
-    return _WEB_FONT.sub("", asyncio.run(_render(recording, KEYS[name])))
+    return asyncio.run(render(recording, KEYS[name]))
 
 
-async def _render(recording: StreamRecording, key: str) -> str:
+async def render(recording: StreamRecording, key: str) -> str:
+    """Return the view that ``key`` opens as SVG, at the last state of ``recording``."""
     app = ConsoleApp(RecordingSource(recording, time.monotonic_ns, at_once=True), zone=UTC)
     async with app.run_test(size=TERMINAL_SIZE) as pilot:
-        while app.main is None or app.main.incident is None:
+        has_incident = recording.frames[-1].state.incident is not None
+        while app.main is None or (has_incident and app.main.incident is None):
             await pilot.pause(FRAME_S)
         await pilot.press(key)
         await pilot.pause(5 * FRAME_S)  # The layout takes a few frames to settle.
-        return app.export_screenshot(title="incident-commander console")
+        return _WEB_FONT.sub("", app.export_screenshot(title="incident-commander console"))

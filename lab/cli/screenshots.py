@@ -20,7 +20,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="DIR",
         help=f"write the screenshots to this directory (default: {FOLDER})",
     )
-    parser.add_argument("--only", metavar="NAME", help="render only this screenshot (default: all)")
+    parser.add_argument(
+        "--only",
+        metavar="NAME",
+        help="render only this screenshot; tour is the animation of a demo's --ledger (default: all others)",
+    )
     parser.add_argument(
         "--ledger",
         type=Path,
@@ -47,6 +51,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Render the screenshots. No display is needed."""
     args.out.mkdir(parents=True, exist_ok=True)
+    if args.only == "tour":
+        return _render_tour(args.ledger, args.out / "tour.svg")
     if not args.only or args.only == phone_picture.NAME:
         path = args.out / f"{phone_picture.NAME}.png"
         try:
@@ -69,6 +75,10 @@ def run(args: argparse.Namespace) -> int:
             _print_size(path)
             if args.only:
                 return 0
+    return _render_window(args)
+
+
+def _render_window(args: argparse.Namespace) -> int:
     try:
         from lab.bench import documentation_pictures
     except ModuleNotFoundError as error:
@@ -85,6 +95,21 @@ def run(args: argparse.Namespace) -> int:
         _print_size(path)
     if not found:
         raise CommandError(f"there is no screenshot called {args.only!r}", exit_code=2)
+    return 0
+
+
+def _render_tour(ledger: Path | None, path: Path) -> int:
+    from lab.bench.console_animation import tour_svg
+
+    if ledger is None:
+        raise CommandError(
+            "the tour needs --ledger with the file that demo --tour names", exit_code=2
+        )
+    try:
+        path.write_text(tour_svg(ledger), encoding="utf-8")
+    except Malformed as error:
+        raise CommandError(str(error)) from None
+    _print_size(path)
     return 0
 
 
