@@ -2,6 +2,7 @@
 
 import ast
 import inspect
+import re
 from collections.abc import Iterator, Mapping
 from functools import cache
 from itertools import pairwise
@@ -23,10 +24,10 @@ COMMAND = "python -m tests.hygiene.settings_reference"
 HEAD = f"""\
 # Settings reference
 
-This page lists every setting with its type, default and meaning. It is generated from the settings types, so do not edit it by hand.
-To regenerate it, run `{COMMAND}` in the repository.
+This page lists every setting. To regenerate it, run `{COMMAND}`.
 
 All files are TOML. A key that ends in `_s` is in seconds, and a key that ends in `_ms` is in milliseconds. `NAME` stands for a name that you choose.
+Each key has its type and its default, in the column “value” or in parentheses. A key is a string unless another type or a boolean default is shown, and is empty or not set unless it has a default or is required.
 Setting names from earlier releases still work, and `incident-commander doctor --config FILE` lists those in your files.
 A file that has both the old and the new name of a setting is rejected.
 """
@@ -55,15 +56,25 @@ INLINE_NOTES: Mapping[Key, str] = {
     ("service",): """\
 In the settings file, a `[[service]]` table also takes these keys:
 
-| key | type | default | meaning |
-| --- | --- | --- | --- |
-| `health` | string | not set | The URL of the service's health check, or `tcp://host:port`. |
-| `host` | string | not set | The host name to send with the health check. |
-| `log` | string, table or list | not set | The path of a plain-text log, a table with the keys of `[[log]]`, or a list of these. |
-| `resource` | table | not set | The resource that runs the service, with the keys of `[resources.NAME]`. |
-| `parameter` | list of tables | not set | The runtime parameters, with the keys of `[[resources.NAME.parameter]]`. They need `resource`. |
-| `calls` | list of strings or table | not set | The services that this service calls. A table maps each name to its `known_by` value. |""",
+| key | value | meaning |
+| --- | --- | --- |
+| `health` | | The URL of the service's health check, or `tcp://host:port`. |
+| `host` | | The host name to send with the health check. |
+| `log` | string, table or list | The path of a plain-text log, a table with the keys of `[[log]]`, or a list of these. |
+| `resource` | table | The resource that runs the service, with the keys of `[resources.NAME]`. |
+| `parameter` | list of tables | The runtime parameters, with the keys of `[[resources.NAME.parameter]]`. They need `resource`. |
+| `calls` | list of strings or table | The services that this service calls. A table maps each name to its `known_by` value. |""",
 }
+TABLE_HEAD = "| key | value | meaning |\n| --- | --- | --- |"
+AUTOMATIC = re.compile(r"(It is|They are) set automatically")
+"""Marks a table that users do not write, so that the page only names its keys."""
+UNIT = re.compile(r",? in (milli)?seconds(?=[.,])")
+"""The unit of a key that ends in ``_s`` or ``_ms``, which the head of the page explains."""
+ROW = re.compile(r"\| (`\w+`) \|([^|]*)\| (.+) \|")
+MIN_ROWS = 4
+"""Fewer keys are a list, so that the page does not repeat a table's head for each of them."""
+MIN_SHARED_WORDS = 9
+"""A shorter meaning is easier to read again than to look up."""
 SCALARS = {
     types.StrType: "string",
     types.IntType: "integer",
@@ -122,16 +133,24 @@ def _plural(kind: types.Type) -> str:
 
 
 def _default(field: types.Field, key: Key, file: FileKind) -> str:
+    """Return the default of ``field``, or an empty text if it is empty or not set."""
     if file == "fleet" and key in INLINE_DEFAULTS:
         return f"`{toml(INLINE_DEFAULTS[key])}` (required in a fleet file)"
     if field.required:
         return "required"
     value = field.default if field.default_factory is msgspec.NODEFAULT else field.default_factory()
-    if isinstance(value, msgspec.Struct):
-        return "see its table"
-    if value is None or value is msgspec.NODEFAULT or value == {}:
-        return "not set"
-    return f"`{toml(msgspec.to_builtins(value))}`"
+    if isinstance(value, msgspec.Struct) or value is None or value is msgspec.NODEFAULT:
+        return ""
+    default = msgspec.to_builtins(value)
+    return "" if default in ("", [], (), {}) else f"`{toml(default)}`"
+
+
+def _value(field: types.Field, key: Key, file: FileKind) -> str:
+    """Return the type and the default of ``field``, without what the head of the page implies."""
+    kind, default = _type(field.type), _default(field, key, file)
+    if kind == "string" or (kind == "boolean" and default.startswith("`")):
+        return default
+    return f"{kind}; {default}" if default else kind
 
 
 def _structs(
@@ -158,60 +177,104 @@ def _name(key: Key, file: FileKind) -> str:
     return ".".join(parts).replace("*", "NAME")
 
 
-def _sections(
-    struct: types.StructType, table: Key, file: FileKind, seen: set[tuple[Key, type]]
-) -> Iterator[str]:
-    """Yield the Markdown table of ``struct``, and a section for each table below it."""
-    rows = ["| key | type | default | meaning |", "| --- | --- | --- | --- |"]
+def _meaning(struct: types.StructType, field: types.Field) -> str:
+    """Return the docstring of ``field``, without a unit that its name gives."""
+    text = meanings(struct.cls).get(field.name, "")
+    return UNIT.sub("", text) if field.name.endswith(("_s", "_ms")) else text
+
+
+def _has_section(field: types.Field) -> bool:
+    """Check whether ``field`` holds only tables, so that their section can replace its row."""
+    is_table = _type(field.type) in ("table", "list of tables", "table of tables")
+    return is_table and any(_structs(field.type))
+
+
+def _table(struct: types.StructType, table: Key, file: FileKind) -> Iterator[str]:
+    """Yield the table of the keys that have no section."""
+    rows: list[tuple[str, str, str]] = []
     for field in struct.fields:
+        # A field without a docstring keeps its row, so that a test finds the empty cell.
+        if _has_section(field) and _meaning(struct, field):
+            continue
         key = (*table, field.name)
         name = _name(key, file).rpartition(".")[2]
-        meaning = meanings(struct.cls).get(field.name, "")
-        rows.append(
-            f"| `{name}` | {_type(field.type)} | {_default(field, key, file)} | {meaning} |"
+        rows.append((f"`{name}`", _value(field, key, file), _meaning(struct, field)))
+    if len(rows) >= MIN_ROWS or not all(meaning for *_, meaning in rows):
+        yield "\n".join([TABLE_HEAD, *(f"| {' | '.join(row)} |" for row in rows)])
+    elif rows:
+        yield "\n".join(
+            f"- {name} ({value}): {meaning}" if value else f"- {name}: {meaning}"
+            for name, value, meaning in rows
         )
-    yield "\n".join(rows)
+
+
+def _keys(struct: types.StructType, table: Key, file: FileKind) -> Iterator[str]:
+    """Yield the name of each key, with its range if it has one."""
+    for field in struct.fields:
+        name = _name((*table, field.name), file).rpartition(".")[2]
+        _, bracket, limits = _type(field.type).partition(" (")
+        yield f"`{name}`{bracket}{limits}"
+
+
+def _sections(
+    struct: types.StructType, table: Key, file: FileKind, seen: dict[type, str]
+) -> Iterator[str]:
+    """Yield the table of ``struct`` and a section for each table below it, each type only once."""
+    yield from _table(struct, table, file)
     if file == "fleet" and table in INLINE_NOTES:
         yield INLINE_NOTES[table]
     for field in struct.fields:
+        introduction = _meaning(struct, field) if _has_section(field) else ""
+        if introduction and field.required:
+            introduction += " This table is required."
         for inner, key, is_list in _structs(field.type, (*table, field.name)):
-            if (key, inner.cls) in seen:
+            name = f"`[[{_name(key, file)}]]`" if is_list else f"`[{_name(key, file)}]`"
+            if seen.get(inner.cls) == name and struct.tag is not None:
+                yield f"This type also takes {name}."
                 continue
-            seen.add((key, inner.cls))
-            header = f"[[{_name(key, file)}]]" if is_list else f"[{_name(key, file)}]"
-            if inner.tag is None:
-                yield f"### `{header}`"
+            if inner.tag is None or introduction:
+                yield f"{'###' if struct.tag is None else '#####'} {name}"
+            if inner.cls in seen:
+                yield f"{introduction} It has the keys of {seen[inner.cls]} above.".lstrip()
+            elif AUTOMATIC.search(introduction):
+                yield f"{introduction} The keys are {', '.join(_keys(inner, key, file))}."
             else:
-                yield f'### `{header}` with `type = "{inner.tag}"`'
-                yield _markdown(inner.cls.__doc__ or "")
-            yield from _sections(inner, key, file, seen)
+                seen[inner.cls] = name
+                if introduction:
+                    yield introduction
+                if inner.tag is not None:
+                    yield f'#### `type = "{inner.tag}"`'
+                    yield _markdown(inner.cls.__doc__ or "")
+                yield from _sections(inner, key, file, seen)
+            introduction = ""
 
 
-def _without_repeats(parts: list[str]) -> Iterator[str]:
-    """Replace each table that an earlier section already has with a reference to that section."""
-    first: dict[str, str] = {}
-    file = heading = ""
-    for part in parts:
-        if part.startswith("## "):
-            file = part.removeprefix("## ").lower()
-        elif part.startswith("### "):
-            heading = part.removeprefix("### ")
-        if part in first:
-            yield f"This table has the keys of {first[part]}."
-            continue
-        if part.startswith("| key |"):
-            first[part] = f"{heading} in the {file}"
-        yield part
+def _without_repeats(page: str) -> str:
+    """Replace the meaning of a key with a reference, if an earlier key of that name has the same."""
+    first: dict[tuple[str, str], str] = {}
+    heading = ""
+    lines: list[str] = []
+    for line in page.splitlines():
+        if line.startswith("#"):
+            heading = line.partition(" ")[2]
+        row = ROW.fullmatch(line)
+        if row and len(row[3].split()) >= MIN_SHARED_WORDS:
+            origin = first.setdefault((row[1], row[3]), heading)
+            lines.append(line if origin == heading else f"| {row[1]} |{row[2]}| See {origin}. |")
+        else:
+            lines.append(line)
+    return "\n".join(lines)
 
 
 def page_text() -> str:
     """Return the whole page."""
     parts = [HEAD.rstrip()]
+    seen: dict[type, str] = {}
     for file, root, introduction in FILES:
         struct = types.type_info(root)
         assert isinstance(struct, types.StructType)
-        parts += [f"## {file.capitalize()} file", introduction, *_sections(struct, (), file, set())]
-    return "\n\n".join(_without_repeats(parts)) + "\n"
+        parts += [f"## {file.capitalize()} file", introduction, *_sections(struct, (), file, seen)]
+    return _without_repeats("\n\n".join(parts)) + "\n"
 
 
 if __name__ == "__main__":
