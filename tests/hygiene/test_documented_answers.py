@@ -25,10 +25,11 @@ def _from_a_checkout(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterato
     time.tzset()
 
 
-def test_the_answers_in_the_readme_match_the_real_output(
+def test_the_answers_in_the_manual_match_the_real_output(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    _, *asked = (REPOSITORY / "README.md").read_text().split("$ incident-commander ask ")
+    manual = (REPOSITORY / "docs/how-to/llm.md").read_text()
+    _, *asked = manual.split("$ incident-commander ask ")
     assert len(asked) == 2
 
     for block in asked:
