@@ -38,51 +38,65 @@ PURE_FOLDERS := replay simulator laws unit/agents unit/consensus/state_machine u
 HAVE_DEADLINES := laws/test_message_limits unit/agents/test_probe_evidence unit/agents/test_agent_process unit/evaluation/test_command
 COMPUTING := $(filter-out $(CORE_TESTS) $(HAVE_DEADLINES:%=tests/%.py),$(wildcard $(PURE_FOLDERS:%=tests/%/test_*.py))) \
 	$(patsubst %,tests/aws/test_%.py,assembly connected_stacks templates permissions optional_stacks seam tunnel_stack) tests/unit/bench/test_responder_comparison.py tests/unit/bench/test_plan_assessment.py
-# The live tests and the marker expression for COMPUTING. Empty values select all tests, and `make test` narrows both.
+listed = $(shell sed 's/\#.*//' $(1))
+# The files that `make test` leaves to `make test-rest`, and the one live incident that it runs.
+SLOW := $(filter-out $(CORE_TESTS),$(wildcard $(call listed,tests/slow.txt)))
+INCIDENT := tests/fleet/test_connect.py::test_connect_discovers_monitors_and_fixes_services_and_leaks_no_password
+# What `test-tier` runs. These values select all tests, and `make test-rest` narrows them.
+UNIT := $(patsubst %,--ignore=%,$(CORE_TESTS) $(COMPUTING))
+COMPUTING_FILES := $(COMPUTING)
 LIVE :=
 COMPUTING_MARKS :=
 CHECKS := check-format check-lint check-mypy check-basedpyright check-imports check-words
 
 .DEFAULT_GOAL := run
 .DELETE_ON_ERROR:
-.PHONY: run inspect connect scorecard window screenshots test test-full test-tier full-tools test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
+.PHONY: help run inspect connect scorecard window screenshots test test-rest test-full test-tier full-tools test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
+
+help: ## Lists these targets.
+	@sed -n 's/^\([a-z-]*\):.* ## /\1|/p' Makefile | awk -F'|' '{ printf "  make %-19s %s\n", $$1, $$2 }'
 
 # exec: no shell stays between the terminal and the program, so stdin and Ctrl-C reach it untouched.
-run: $(VENV)/.base
+run: $(VENV)/.base ## Shows four real faults and their fixes in a demo shop, in about three minutes.
 	@exec $(BIN)/python main.py demo --tour
 
-# Checks this machine once. The exit codes 1 to 3 report findings, so they do not fail the target.
-inspect: $(VENV)/.base
+# The exit codes 1 to 3 report findings, so they do not fail the target.
+inspect: $(VENV)/.base ## Checks this machine once, and changes nothing.
 	@$(BIN)/python main.py inspect || test $$? -le 3
 
-# Finds the services of this machine and monitors them.
-connect: $(VENV)/.base
+connect: $(VENV)/.base ## Finds the services of this machine and monitors them.
 	@exec $(BIN)/python main.py connect
 
-# Shows a live incident in the 3D window. Closing the window stops the demo.
-window: $(VENV)/.window
+window: $(VENV)/.window ## Shows the demo in the 3D window, until you close it.
 	@exec $(BIN)/python main.py demo --tour --window --plain
 
-# The quick tier: all deterministic tests but the long simulations, and one live test for each main mechanism.
-test: COMPUTING_MARKS := not full
-test: LIVE := $(shell sed 's/\#.*//' tests/smoke.txt)
-test: test-tier
+test: $(EVERYTHING) screen coverage ## Runs the quick tests of every package, and one live incident.
+	@echo "== the quick tests"
+	@code=0; $(BIN)/python -m pytest -m "not fleet and not full" -n 2 --dist worksteal \
+		$(patsubst %,--ignore=%,$(CORE_TESTS) $(SLOW)) --junitxml=build/tests-quick.xml || code=$$?; \
+	echo "== a live incident"; \
+	$(BIN)/python -m pytest $(INCIDENT) --junitxml=build/tests-incident.xml || code=$$?; exit $$code
 
-# The full tier: every test but the soak tests of `make bench-night`. It needs root.
+test-rest: UNIT := $(filter-out $(COMPUTING),$(SLOW))
+test-rest: COMPUTING_FILES := $(filter $(COMPUTING),$(SLOW))
+test-rest: COMPUTING_MARKS := not full
+test-rest: LIVE := $(filter-out $(INCIDENT),$(call listed,tests/smoke.txt))
+test-rest: test-tier ## Runs the slow deterministic tests, and a live test of each main mechanism.
+
 test-full scorecard: export TEST_CLUSTER ?= $(abspath $(dir $(wildcard ../shared/kubernetes/with_cluster.sh)))
-test-full: full-tools
-	@code=0; $(MAKE) --no-print-directory test-tier || code=$$?; \
+test-full: full-tools ## Runs every test except the soak tests. It needs root.
+	@code=0; $(MAKE) --no-print-directory --keep-going coverage test-tier || code=$$?; \
 	$(MAKE) --no-print-directory test-images || code=$$?; exit $$code
 
 # Live tests (marker `fleet`) mostly wait for real processes, so the CPU-bound tests run beside them at idle priority.
 # Every part runs even if another fails, so that one run shows all failures.
-test-tier: $(EVERYTHING) screen coverage
+test-tier: $(EVERYTHING) screen
 	@mkdir -p build
 	@echo "== tests without processes"
-	@code=0; $(BIN)/python -m pytest -m "not fleet" -n 2 --dist worksteal $(patsubst %,--ignore=%,$(CORE_TESTS) $(COMPUTING)) \
+	@code=0; $(BIN)/python -m pytest -m "not fleet" -n 2 --dist worksteal $(UNIT) \
 		--junitxml=build/tests.xml || code=$$?; \
 	$(MAKE) --no-print-directory --keep-going --jobs=2 test-fleet test-computing \
-		LIVE="$(LIVE)" COMPUTING_MARKS="$(COMPUTING_MARKS)" || code=$$?; exit $$code
+		LIVE="$(LIVE)" COMPUTING_FILES="$(COMPUTING_FILES)" COMPUTING_MARKS="$(COMPUTING_MARKS)" || code=$$?; exit $$code
 
 # Two files run at a time, but only one fleet with agents (marker `world`): two of those starve each other on two cores.
 # The CDK's validator takes seconds to start, and tests/aws/test_assembly.py already runs it on the same stacks.
@@ -98,12 +112,11 @@ test-full full-tools: export PATH := $(CURDIR)/build/tools/bin:$(PATH)
 full-tools:
 	@bash tests/full_tools.sh $(CURDIR)/build/tools $(if $(filter debian,$(BASE)),debootstrap)
 
-# The slow tests with real systemd, Docker and Compose, each in its own namespaces. They need root and those programs.
-test-orchestrators: $(EVERYTHING)
+test-orchestrators: $(EVERYTHING) ## Tests real systemd, Docker and Compose in their own namespaces. It needs root.
 	@$(BIN)/python -m pytest -m orchestrator tests/fleet
 
-# Tests on the cluster of kubectl's current context, in a separate namespace. With a private registry, set IMAGES="a:1 a:2".
-test-kubernetes: $(EVERYTHING)
+# With a private registry, set IMAGES="a:1 a:2".
+test-kubernetes: $(EVERYTHING) ## Tests the cluster of kubectl's current context, in a separate namespace.
 	@TEST_KUBERNETES=1 $(BIN)/python -m pytest tests/fleet/test_real_cluster.py
 
 # Builds the image and tests it with other containers. It needs root and Docker. If no image registry is reachable,
@@ -114,7 +127,7 @@ test-images: $(EVERYTHING)
 # These tests run at idle priority, so each may wait long for a CPU.
 test-computing: $(EVERYTHING)
 	@mkdir -p build
-	@$(BIN)/python -m tests.idle $(BIN)/python -m pytest $(COMPUTING) -m "$(COMPUTING_MARKS)" -n 2 --dist worksteal --timeout=2400 \
+	@$(BIN)/python -m tests.idle $(BIN)/python -m pytest $(COMPUTING_FILES) -m "$(COMPUTING_MARKS)" -n 2 --dist worksteal --timeout=2400 \
 		--junitxml=build/tests-computing.xml >build/tests-computing.log 2>&1; \
 		code=$$?; echo; echo "== tests that only compute"; cat build/tests-computing.log; exit $$code
 
@@ -127,23 +140,22 @@ coverage: $(EVERYTHING)
 	@echo "== the consensus core: every line, every branch"
 	@$(BIN)/python -m pytest $(CORE_TESTS) -n 2 --cov --cov-config=tests/consensus.coveragerc
 
-# The window tests start a virtual screen, and the telemetry tests start Prometheus, if these are installed.
+# The window tests start a virtual screen, and the telemetry tests start Prometheus. They skip if these are missing.
 screen:
 	@if ! command -v dpkg-query >/dev/null; then \
-		command -v Xvfb >/dev/null || { echo "the window's tests need a virtual screen: install Xvfb" >&2; exit 1; }; \
+		command -v Xvfb >/dev/null || echo "the window's tests will skip: install Xvfb" >&2; \
 		exit 0; \
 	fi; \
 	missing=$$(for name in $(SCREEN) $(SERVERS); do \
 		dpkg-query --show --showformat='$${db:Status-Status}' $$name 2>/dev/null | grep -qx installed || echo $$name; done); \
 	if test -z "$$missing"; then exit 0; fi; \
 	if test "$$(id -u)" != 0; then \
-		echo "the tests need more of this system: apt-get install --no-install-recommends "$$missing >&2; exit 1; \
+		echo "some tests will skip; to run them: sudo apt-get install --no-install-recommends "$$missing >&2; exit 0; \
 	fi; \
 	echo "installing "$$missing; \
 	apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing >/dev/null
 
-# Runs all benchmarks, even if one fails. The target fails if a benchmark misses its aim.
-bench: $(VENV)/.base
+bench: $(VENV)/.base ## Runs all benchmarks, and fails if one misses its aim. Run nothing else meanwhile.
 	@mkdir -p build; missed=""; for subject in $$($(BIN)/python main.py lab bench --list); do \
 		echo "== bench $$subject"; \
 		$(BIN)/python main.py lab bench $$subject --json build/bench-$$subject.json || missed="$$missed $$subject"; \
@@ -155,18 +167,16 @@ bench-night: $(EVERYTHING)
 	@$(BIN)/python -m pytest -m night tests/fleet/test_post_office.py tests/fleet/test_composed_office.py tests/fleet/test_cluster_night.py tests/fleet/test_soak.py \
 		tests/fleet/test_replacing.py
 
-# Faults and quiet scenarios on real software (docs/reference/scorecard.md). Needs root on Debian 12.
 # Example: make scorecard FLEETS="vps compose" SCENES="disk-full" SCORECARD_FLAGS=--restart
 # RESPONDER=monit runs the same scenarios against Monit (docs/reference/monit-comparison.md).
-scorecard: $(VENV)/.base
+scorecard: $(VENV)/.base ## Scores the product on fleets of real software. It needs root on Debian 12.
 	@exec $(BIN)/python main.py lab scorecard $(FLEETS) $(if $(SCENES),--scenario $(SCENES)) $(if $(RESPONDER),--responder $(RESPONDER)) $(SCORECARD_FLAGS)
 
-# Renders the screenshots in the documentation. It needs no display.
-screenshots: $(VENV)/.window
+screenshots: $(VENV)/.window ## Renders the pictures of the documentation, without a display.
 	$(BIN)/python main.py lab screenshots
 
 # Runs two checks at a time, because the two type checkers need one core each and most of the time.
-check: $(EVERYTHING)
+check: $(EVERYTHING) ## Checks formatting, lint rules, types, imports and spelling.
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target $(CHECKS)
 
 check-format:
@@ -195,12 +205,11 @@ check-words:
 	@echo "== codespell" && git ls-files -z | xargs -0 $(BIN)/codespell
 	@echo "== retired words" && $(BIN)/python -m tests.hygiene.retired_words
 
-fmt: $(VENV)/.dev
+fmt: $(VENV)/.dev ## Formats the code.
 	$(BIN)/ruff check --fix-only --quiet $(CHECKED)
 	$(BIN)/ruff format $(CHECKED)
 
-# The environment with everything that `test` and `check` need, without running them.
-venv: $(EVERYTHING)
+venv: $(EVERYTHING) ## Creates .venv with everything that the tests and checks need.
 
 $(VENV)/.made:
 	@$(PYTHON) -c 'import sys; sys.exit(None if (3, 11) <= sys.version_info < (3, 15) else \
@@ -231,7 +240,7 @@ $(EVERYTHING): $(PIN_EXTRAS:%=requirements/%.txt) requirements/little-model.txt 
 # Keeps the pinned versions that still fit; `make pins UPGRADE=--upgrade` takes the newest of everything.
 # All extras are resolved together first and constrain each file, so that any file can be installed over any other.
 # Later versions of huggingface-hub depend on the CPU architecture, and for some architectures PostgreSQL has no wheel.
-pins: $(VENV)/.made
+pins: $(VENV)/.made ## Pins the dependencies in requirements/.
 	@set -e; mkdir -p build; cat requirements/*.txt > build/pins.txt; \
 	echo "huggingface-hub<0.32" > build/limits.txt; \
 	compile="$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
@@ -244,6 +253,6 @@ pins: $(VENV)/.made
 		$$compile pyproject.toml --upgrade $${extra:+--extra $$extra} --constraints build/pins.txt --output-file $$file; \
 	done
 
-clean:
+clean: ## Deletes .venv and all caches.
 	rm -rf $(VENV) build .pytest_cache .mypy_cache .ruff_cache .hypothesis .import_linter_cache .coverage htmlcov
 	find engine controlroom chaos infra lab tests -name __pycache__ -type d -prune -exec rm -rf {} +

@@ -2,6 +2,7 @@
 
 import gc
 import signal
+from ctypes.util import find_library
 
 import pytest
 from hypothesis import settings
@@ -16,6 +17,25 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # With the default threshold, the tests spend a tenth of their time collecting young objects.
 gc.set_threshold(20_000)
+
+
+HAS_QT_LIBRARIES = all(map(find_library, ("GL", "EGL", "xkbcommon", "fontconfig", "dbus-1")))
+
+
+def pytest_addoption(pluginmanager):
+    """Turn off the Qt plugin on a system where Qt cannot be loaded, because it would end the run."""
+    if not HAS_QT_LIBRARIES:
+        pluginmanager.set_blocked("pytest-qt")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector):
+    """Skip a file that imports Qt on such a system."""
+    report = yield
+    if report.failed and not HAS_QT_LIBRARIES and "shared object file" in str(report.longrepr):
+        report.outcome = "skipped"
+        report.longrepr = (str(collector.path), 0, "Skipped: Qt needs what `make screen` installs")
+    return report
 
 
 def pytest_collection_finish() -> None:

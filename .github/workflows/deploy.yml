@@ -39,7 +39,7 @@ env:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
@@ -49,6 +49,7 @@ jobs:
           python-version: "3.11"
       - run: make check
       - run: sudo env "PATH=$PATH" make test
+      - run: sudo env "PATH=$PATH" make test-rest
 
   synth:
     needs: test
