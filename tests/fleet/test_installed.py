@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from main import VERSION
-from tests.fleet.commands import ROOT, Up
+from tests.fleet.commands import ROOT, Up, environment
 
 SCRIPTS = Path(sysconfig.get_path("scripts"))
 PINS = tuple(f"requirements/{name}.txt" for name in ("aws", "base", "shop"))
@@ -90,16 +90,15 @@ def test_the_package_page_links_to_the_files_of_its_version(wheel: Path) -> None
 
     at = "https://example.com/ana/ours"
     assert f"Project-URL: Source, {at}\n" in page
-    assert f"({at}/blob/v{VERSION}/docs/how-to/operations.md)" in page
+    assert f"({at}/blob/v{VERSION}/docs/README.md)" in page
     assert f"]({at}/raw/v{VERSION}/docs/pictures/" in page
     assert not re.findall(r"\]\((?!https://|#)[^)]*\)", page)
 
 
-def lines_in_the_readme() -> dict[str, str]:
-    """Return the README's installation commands by the tool that each needs."""
-    table = (
-        (ROOT / "README.md").read_text().partition("| with | one line |\n")[2].partition("\n\n")[0]
-    )
+def install_commands() -> dict[str, str]:
+    """Return the manual's installation commands by the tool that each needs."""
+    page = (ROOT / "docs/getting-started/install.md").read_text()
+    table = page.partition("| with | one line |\n")[2].partition("\n\n")[0]
     return dict(re.findall(r"^\| ([^|]+) \| `([^`]+)`", table, re.MULTILINE))
 
 
@@ -112,7 +111,7 @@ def by_uvx(line: str, source: str) -> list[str]:
 
 
 def test_a_viewer_installs_from_the_repository_with_one_line(tmp_path: Path) -> None:
-    line = next(line for needed, line in lines_in_the_readme().items() if "Mac" in needed)
+    line = next(line for needed, line in install_commands().items() if "Mac" in needed)
     uv, *words = shlex.split(line.replace("ADDRESS", f"file://{ROOT}"))
     places = {"UV_TOOL_DIR": str(tmp_path / "tools"), "UV_TOOL_BIN_DIR": str(tmp_path)}
 
@@ -122,7 +121,8 @@ def test_a_viewer_installs_from_the_repository_with_one_line(tmp_path: Path) -> 
 
 
 def test_the_line_with_helm_names_values_that_the_chart_takes() -> None:
-    words = shlex.split(lines_in_the_readme()["Helm, in a checkout"])
+    page = (ROOT / "docs/getting-started/install.md").read_text().replace("\\\n", "")
+    words = shlex.split(re.search(r"(?m)^helm install .*", page)[0], comments=True)
     chart, values = ROOT / words[3], {}
     for name, value in (it.split("=") for it in words if "=" in it):
         *path, last = name.split(".")
@@ -147,7 +147,7 @@ def test_one_line_runs_the_demo_from_an_empty_directory(
 ) -> None:
     monkeypatch.setenv("UV_CACHE_DIR", said_by(SCRIPTS / "uv", "cache", "dir").strip())
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    program = by_uvx(lines_in_the_readme()["uv"], str(wheel))
+    program = by_uvx(install_commands()["uv"], str(wheel))
     assert said_by(*program, "--version") == f"incident-commander {VERSION}\n"
     assert f'version = "{VERSION}"' in (ROOT / "pyproject.toml").read_text()
 
@@ -172,3 +172,31 @@ def test_one_line_runs_the_demo_from_an_empty_directory(
         assert text in story.partition("Incident 1 is over")[0], story
     assert (code, left) == (0, set())
     assert not up.paths.root.exists()
+
+
+@pytest.mark.fleet
+@pytest.mark.world
+@pytest.mark.timeout(1200)
+def test_the_tour_runs_from_a_git_url_and_ends_with_its_results(tmp_path):
+    program = by_uvx(install_commands()["uv"], f"git+file://{ROOT}")
+    caches = {
+        "UV_CACHE_DIR": said_by(SCRIPTS / "uv", "cache", "dir").strip(),
+        "XDG_CACHE_HOME": str(tmp_path / "cache"),
+    }
+
+    done = subprocess.run(
+        [*program, "demo", "--tour"],
+        cwd=tmp_path,
+        env=environment(tmp_path / "state") | caches,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    lines = done.stdout.splitlines()
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert len(lines) <= 80
+    assert ["✓ passed" in it for it in lines[-5:]] == [False, True, True, True, True]
+    assert re.search(r"quarantined +\S+ signed two conflicting messages", done.stdout)
+    assert done.stdout.count("agents signed: ") >= 4
