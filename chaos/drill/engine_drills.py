@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from chaos.drill.active_marker import is_drill_active, read_narration
 from chaos.drill.experiments import list_experiments
+from chaos.drill.finished_drills import read_finished_drills
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -62,7 +63,9 @@ class DrillLauncher:
     @property
     def row(self) -> DrillRow:
         """The drill status for UI clients. Only the demo's tour names a fault in advance."""
-        return replace(self._status(), choices=self._choices)
+        status = self._status()
+        finished = read_finished_drills(self._paths) if self._offered() else None
+        return replace(status, choices=self._choices, finished=finished)
 
     def _status(self) -> DrillRow:
         runs = self._busy

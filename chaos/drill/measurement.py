@@ -10,7 +10,7 @@ from collections.abc import Sequence
 import msgspec
 
 from chaos.fleet.slo_evaluation import SECOND_NS, SloProbeSecond
-from engine.stream.state import DrillTimes
+from engine.stream.state import DrillTimes, FinishedDrill
 
 GREEN_SECONDS = 10
 """Number of consecutive healthy seconds that count as recovery, dated from the first of them."""
@@ -140,6 +140,17 @@ def times_of(record: RunRecord) -> DrillTimes:
         decision=ms(record.decide_s),
         action=ms(record.act_s),
         recovery=ms(record.recover_s),
+    )
+
+
+def finished_drill_of(record: RunRecord) -> FinishedDrill:
+    """Return the result in ``record`` in the form that UI clients display."""
+    return FinishedDrill(
+        record.experiment,
+        times_of(record),
+        record.failure,
+        bool(record.prevented),
+        record.convicted,
     )
 
 

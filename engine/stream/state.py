@@ -319,6 +319,19 @@ class DrillTimes(msgspec.Struct, frozen=True):
     recovery: int | None = None
 
 
+class FinishedDrill(msgspec.Struct, frozen=True):
+    """The result of a drill that has ended."""
+
+    experiment: str
+    times: DrillTimes
+    failure: str = ""
+    """Why the drill failed. Empty if it passed."""
+    is_prevented: bool = False
+    """Whether the fault was fixed before it affected users."""
+    quarantined: tuple[str, ...] = ()
+    """The agents that were quarantined during the drill."""
+
+
 class DrillRow(StreamRow, frozen=True):
     """The drill status. It reveals that a drill is running, but not which fault it injects."""
 
@@ -336,6 +349,8 @@ class DrillRow(StreamRow, frozen=True):
     """The name and the description of each drill in ``offers``. Null if not reported."""
     target: str | None = None
     """The service that ``text`` announces as the drill's target, or empty. Null if not reported."""
+    finished: tuple[FinishedDrill, ...] | None = None
+    """The newest drills that have ended, whoever started them, oldest first. Null if not reported."""
 
 
 class DeployRow(StreamRow, frozen=True):
@@ -529,6 +544,11 @@ class HostRow(StreamRow, frozen=True):
     """The usage of the fullest disk."""
     disk_mount: str
     note: str
+
+    @property
+    def is_unmeasured(self) -> bool:
+        """Whether nothing is known about the machine. ``note`` then gives the reason."""
+        return self.health is Health.UNKNOWN and max(self.cpu, self.memory, self.disk) == NO_DATA
 
 
 class _MuteSubject(StreamRow, frozen=True):

@@ -5,18 +5,22 @@ from datetime import tzinfo
 
 from controlroom.console.draw.paragraphs import BLANK, paragraph
 from controlroom.console.draw.text import (
+    Column,
     StyledLine,
     TextRole,
     TextSpan,
     clean,
     clock,
+    columns_that_fit,
     fit_to_width,
     format_short_duration,
+    header_line,
+    table_line,
 )
 from controlroom.shared.drills import DrillChoice
 from controlroom.shared.row_accessors import drill_passed
 from engine.core.installation import COMMAND
-from engine.stream.state import DrillRow, DrillTimes
+from engine.stream.state import DrillRow, DrillTimes, FinishedDrill
 
 _ABOUT = (
     "A drill injects a real fault, measures how fast the agents detect, diagnose and fix it, and "
@@ -87,7 +91,7 @@ def progress_lines(row: DrillRow, now_ms: int, width: int, zone: tzinfo | None) 
     """Return the status and the times of the running or the most recent drill."""
     times = row.times
     if row.running:
-        status = "▸ running; no times have been reported yet"
+        status = "▸ running; its times follow"
         if times is not None:
             since = format_short_duration(now_ms - times.injected_ms)
             status = (
@@ -96,6 +100,55 @@ def progress_lines(row: DrillRow, now_ms: int, width: int, zone: tzinfo | None) 
         lines = paragraph(status, width, TextRole.ACCENT)
     elif row.last:
         lines = paragraph(row.last, width, TextRole.OK if drill_passed(row) else TextRole.BROKEN)
-    else:
+    elif not row.finished:
         return paragraph(f"No drill has run yet. {_ABOUT}", width, TextRole.DIM)
-    return lines + (_stage_lines(times, width, is_running=row.running) if times else [])
+    else:
+        lines = []
+    lines += _stage_lines(times, width, is_running=row.running) if times else []
+    # The bars already show the times of a single drill.
+    if row.finished and [it.times for it in row.finished] != [times]:
+        lines += [*([BLANK] if lines else []), *_finished_lines(row.finished, width, zone)]
+    return lines
+
+
+def _finished_lines(
+    drills: Sequence[FinishedDrill], width: int, zone: tzinfo | None
+) -> list[StyledLine]:
+    """Return a table of the drills that have ended, newest first. Times count from the injection."""
+    name = min(24, max(len("experiment"), *(len(it.experiment) for it in drills)))
+    columns = columns_that_fit(
+        (
+            Column("began", 8, 3),
+            Column("experiment", name, 9),
+            Column("result", 8, 9),
+            Column("detected", 8, 6, right=True),
+            Column("fix ran", 8, 4, right=True),
+            Column("recovered", 9, 7, right=True),
+            Column(" ", 0, 5),
+        ),
+        width,
+    )
+    rows = (table_line("", _finished_cells(it, zone), columns, width) for it in reversed(drills))
+    return [header_line(columns, width), *rows]
+
+
+def _finished_cells(drill: FinishedDrill, zone: tzinfo | None) -> dict[str, TextSpan]:
+    def seconds(ms: int | None) -> TextSpan:
+        return TextSpan("–", TextRole.DIM) if ms is None else TextSpan(f"{ms / 1000:.1f} s")
+
+    remarks = (
+        drill.failure,
+        "fixed before any request failed" if drill.is_prevented else "",
+        *(f"{it} was quarantined" for it in drill.quarantined),
+    )
+    return {
+        "began": TextSpan(clock(drill.times.injected_ms, zone), TextRole.DIM),
+        "experiment": TextSpan(clean(drill.experiment), TextRole.STRONG),
+        "result": TextSpan("✖ failed", TextRole.BROKEN)
+        if drill.failure
+        else TextSpan("✓ passed", TextRole.OK),
+        "detected": seconds(drill.times.detection),
+        "fix ran": seconds(drill.times.action),
+        "recovered": seconds(None if drill.is_prevented else drill.times.recovery),
+        " ": TextSpan(" " + clean("; ".join(filter(None, remarks)))),
+    }

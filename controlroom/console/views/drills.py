@@ -38,7 +38,8 @@ class DrillsView(View):
         row, offers, width = state.drill, drills.all_drills(state), self._list.size.width
         has_progress = row is not None and (offers or row.running or row.last)
         lines = progress_lines(row, state.at_ms, width, self.context.zone) if row else []
-        self._progress.set_title("drill" if row and row.running else "last drill")
+        title = "drill" if row and row.running else "last drill"
+        self._progress.set_title("drills" if row and len(row.finished or ()) > 1 else title)
         self._progress.show(lines)
         self._progress.set_height(min(len(lines) + 1, self.size.height - 3) if has_progress else 0)
         blocker = drills.drill_blocker(state) if offers else ""

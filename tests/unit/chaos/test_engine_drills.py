@@ -9,11 +9,12 @@ import pytest
 
 from chaos.drill import engine_drills
 from chaos.drill.engine_drills import FEATURED_EXPERIMENTS, DrillLauncher
+from chaos.drill.finished_drills import MAX_FINISHED_DRILLS, add_finished_drill
 from engine.core.paths import DataPaths
 from engine.core.types import AuthorId, Digest
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.drill_commands import DrillController as Port
-from engine.stream.state import DrillTimes
+from engine.stream.state import DrillTimes, FinishedDrill
 from tests.fleet.shop import MANIFEST
 from tests.until import until
 
@@ -102,3 +103,12 @@ async def test_the_times_of_a_running_drill_are_shown_and_stay_with_its_result(
     await drills.close()
 
     assert (drills.row.last, drills.row.times) == ("passed", DrillTimes(5, detection=1200))
+
+
+def test_the_drills_that_another_process_ran_are_reported(tmp_path: Path) -> None:
+    paths = run_at(tmp_path)
+    drills = [FinishedDrill("leak", DrillTimes(it)) for it in range(MAX_FINISHED_DRILLS + 1)]
+    for drill in drills:
+        add_finished_drill(paths, drill)
+
+    assert DrillLauncher(paths).row.finished == tuple(drills[1:])
