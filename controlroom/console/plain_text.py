@@ -156,13 +156,9 @@ def _about_slo(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
     before, now = old.slo, new.slo
     if now is None or (before is not None and before.green == now.green):
         return []
-    word = "green" if now.green else "red"
-    return [
-        (
-            "slo",
-            f"{now.subject} {word}; {100 * now.success:.0f}% of requests succeeded in the last 10 s",
-        )
-    ]
+    # The colour is that of the newest second, so a figure for a longer time would contradict it.
+    outcome = "green; all requests succeeded" if now.green else "red; requests failed or were slow"
+    return [("slo", f"{now.subject} {outcome} in the last second")]
 
 
 def _about_users(old: ScreenState, new: ScreenState, zone: tzinfo | None) -> list[tuple[str, str]]:

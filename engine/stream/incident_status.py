@@ -117,6 +117,29 @@ def incident_trend(trend: TrendRow, incident: TimedIncident) -> TrendRow:
     )
 
 
+def slo_trend(state: ScreenState, incident: TimedIncident) -> TrendRow | None:
+    """Return the SLO probe's failures in each second around ``incident``, if it still has them.
+
+    An incident's impact is a share of these requests. A service's trend also covers other routes,
+    and its longer intervals flatten a short outage.
+    """
+    slo = state.slo
+    if slo is None or not slo.history:
+        return None
+    if incident.closed_ms and incident.started_ms < state.at_ms - 1_000 * len(slo.history):
+        return None
+    failed, nothing = tuple(1_000 - it for it in slo.history), (NO_DATA,) * len(slo.history)
+    end_ms = state.at_ms // 1_000 * 1_000
+    return incident_trend(
+        TrendRow(slo.subject, end_ms, 1_000, nothing, failed, nothing, is_probe=False), incident
+    )
+
+
+def describe_interval(trend: TrendRow) -> str:
+    """Return the time over which each value of ``trend`` is averaged, such as ``10 s means``."""
+    return f"{trend.step_ms // 1_000} s means" if trend.step_ms > 1_000 else ""
+
+
 def fleet_notices(state: ScreenState) -> list[str]:
     """Return the notices that do not repeat the next step in an open incident's brief."""
     rows = (it for it in (state.incident, *state.beside.values()) if it and it.brief)

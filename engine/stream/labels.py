@@ -106,3 +106,8 @@ def author_label(author: str) -> str:
 def closed_label(status: str) -> str:
     """Return the label of a status for a place that already says that the incident is closed."""
     return "not verified" if status == UNVERIFIED_STATUS else status_label(status)
+
+
+def required_votes(threshold: int, quorum: int) -> str:
+    """Return how many agents must accept a plan, and how many must then sign it if those are more."""
+    return f"{threshold} needed" + (f", then {quorum} signatures" if quorum > threshold else "")

@@ -463,7 +463,14 @@ def describe_hypothesis(
         is_requested_undo=_is_requested_undo(it, council),
         is_stateful=spec is not None and spec.stateful,
         is_left_behind=council is not None and _is_left_behind(it, council),
+        resource=_leaked_resource(it),
     )
+
+
+def _leaked_resource(hypothesis: Hypothesis) -> SignalKind | None:
+    signals = (it.signal for it in hypothesis.evidence if it.signal.service == hypothesis.service)
+    kinds = {it.kind for it in signals if it.kind.is_bounded}
+    return kinds.pop() if hypothesis.kind is FaultKind.LEAK and len(kinds) == 1 else None
 
 
 def _is_requested_undo(hypothesis: Hypothesis, council: IncidentStateMachine | None) -> bool:

@@ -1,5 +1,6 @@
 """Sentences about changes: what changed, the verdict, and how to undo it. No I/O."""
 
+import re
 from collections.abc import Iterable, Sequence
 from os.path import commonprefix
 
@@ -29,6 +30,7 @@ SAME_PROJECT_DEPLOYMENT_MS = 120_000
 MAX_REMINDERS = 4
 SOURCE_REMINDER = "Correct the files that the service is deployed from, or the change comes back."
 HELM = "helm"
+_DIGEST = re.compile(r"[0-9a-f]{10}")
 _OWNER_NAMES = {
     HELM: "Helm release",
     "argo-cd": "Argo CD application",
@@ -186,8 +188,19 @@ def change_statement(change: ShownChange) -> str:
     return f"{change_subject(change)}: {change_clause(change)}"
 
 
+def is_named_release(change: ShownChange) -> bool:
+    """Check whether a path has moved to another release whose name says more than that path.
+
+    A commit or the digest of a program does not.
+    """
+    is_path = change.kind == ChangeKind.RELEASE and change.name.startswith("/")
+    return is_path and bool(change.is_version_change) and not _DIGEST.fullmatch(change.new_version)
+
+
 def change_clause(change: ShownChange) -> str:
     """Return what changed, without the service and without a full stop."""
+    if is_named_release(change):
+        return f"release {change.old_version} → {change.new_version}"
     text = change.summary.strip().removesuffix(".")
     if not text:
         text = f"{KIND_NAMES.get(change.kind, 'something')} changed"

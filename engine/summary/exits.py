@@ -13,6 +13,7 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 STOP_LOOKBACK_MS = 600_000
 """An earlier stop says nothing about an incident, because the ledger does not record every start."""
+_WITH_EXITS = (FaultKind.CRASH, FaultKind.BAD_DEPLOY)
 _CLEAN_ENDS = frozenset({ServiceChangeKind.STOPPED, ServiceChangeKind.ENDED})
 
 
@@ -48,9 +49,11 @@ def with_observed_exits(
         known = {it.exit_kind for it in (cause, *earlier) if it.service == cause.service}
         if window is not None and not cause.complaint:
             known.add(_observed_exit(window, ServiceName(cause.service)))
+        if cause.kind is FaultKind.BAD_DEPLOY:
+            known &= {ExitKind.CRASHED}  # Every deployment stops the service.
         return replace(cause, exit_kind=next((it for it in ExitKind if it in known), None))
 
-    return tuple(completed(it) if it.kind is FaultKind.CRASH else it for it in causes)
+    return tuple(completed(it) if it.kind in _WITH_EXITS else it for it in causes)
 
 
 def _observed_exit(window: SlidingWindow, service: ServiceName) -> ExitKind | None:

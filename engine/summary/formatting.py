@@ -36,6 +36,7 @@ from engine.summary.phrases import (
     CLIENT_LOGIN_PHRASE,
     DATABASE_LOGIN_PHRASE,
     FAULT_PHRASES,
+    LEAK_PHRASES,
     UNNAMED_ALERT,
     in_tense,
     join_with_and,
@@ -141,7 +142,8 @@ def _describe_fault(cause: SuspectedCause, *, over: bool, release: str = "") -> 
         return f"an operator requested the undo of a change of {cause.name}"
     if cause.complaint_kind == CitationKind.STOP:
         return f"{cause.name} was stopped and not started again"
-    phrase = CAUSE_PHRASES.get(logged_cause_id(cause), FAULT_PHRASES[cause.kind])
+    leak = LEAK_PHRASES.get(cause.resource) if cause.kind is FaultKind.LEAK else None
+    phrase = CAUSE_PHRASES.get(logged_cause_id(cause), leak or FAULT_PHRASES[cause.kind])
     if is_about_database(cause):
         phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
     if phrase == FAULT_PHRASES[FaultKind.CRASH] and cause.complaint_kind in _NOT_CRASHES:
@@ -150,8 +152,8 @@ def _describe_fault(cause: SuspectedCause, *, over: bool, release: str = "") -> 
         phrase = _EXIT_PHRASES.get(cause.exit_kind, phrase)
     if cause.complaint_kind == OrchestratorFindingKind.SHUTS_OUT and cause.kind in _FAILED_CALLS:
         phrase = FAULT_PHRASES[FaultKind.UNREACHABLE]  # No request arrives at the pods.
-    if phrase == FAULT_PHRASES[FaultKind.BAD_DEPLOY] and cause.complaint:
-        phrase = "the new release of {} [fails|failed]"  # Pods that do not run return nothing.
+    if phrase == FAULT_PHRASES[FaultKind.BAD_DEPLOY] and (cause.complaint or cause.exit_kind):
+        phrase = "the new release of {} [fails|failed]"  # What does not run returns nothing.
     if phrase == FAULT_PHRASES[FaultKind.BAD_DEPLOY] and cause.is_left_behind:
         phrase = "{} still [runs|ran] a release that was undone for other services"
     if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
@@ -360,9 +362,29 @@ def _short_problem(account: IncidentSummary) -> str:
         return capitalize_first(symptom or _assumed_symptom(account), names)
     if cause.finding is not None:
         return capitalize_first(cause.finding.short_statement, names)
+    found = account.finding
+    is_own = found is not None and found.service == cause.service and not is_symptom(found)
+    if found is not None and is_own and _is_vague(cause):
+        return capitalize_first(found.short_statement, names)
     text = _describe_fault(cause, over=account.is_over or _has_recovered(account))
-    status = "" if cause.is_confirmed or cause.is_requested_undo else " (suspected)"
-    return capitalize_first(text, names) + status
+    is_fact = cause.is_confirmed or cause.is_requested_undo or is_observed_crash(cause)
+    return capitalize_first(text, names) + ("" if is_fact else " (suspected)")
+
+
+def _is_vague(cause: SuspectedCause) -> bool:
+    """Check whether ``cause`` is only a suspected category, which a check's finding describes better."""
+    is_category = cause.kind in (FaultKind.BACKLOG, FaultKind.USED_UP)
+    return is_category and not (cause.is_confirmed or cause.told or cause.walked)
+
+
+def is_observed_crash(cause: SuspectedCause) -> bool:
+    """Check whether ``cause`` says only that a service crashed, and its orchestrator reports that exit.
+
+    The crash is then a fact, even if it is not yet confirmed as the incident's cause.
+    """
+    is_explained = logged_cause_id(cause) or cause.change_kind or cause.walked
+    is_crash = cause.kind is FaultKind.CRASH and cause.exit_kind is ExitKind.CRASHED
+    return is_crash and not is_explained
 
 
 def service_names(account: IncidentSummary | None) -> list[str]:

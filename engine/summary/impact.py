@@ -37,6 +37,7 @@ MAX_TRACKED_INCIDENTS = 64
 """Maximum number of incidents whose user impact is tracked."""
 RATE_ROUNDING = 0.1
 """Request rates in state snapshots are rounded to this many requests per second."""
+SLO_KEPT = "every request of the SLO probe succeeded"
 PROBE_CALLER = "users"
 """Caller name of the swarm's own probe, which requests the user-facing URL every few seconds."""
 
@@ -132,6 +133,8 @@ class ImpactMeter:
         """When the SLO probe began to fail."""
         self._slo_served_ms = 0
         """Since when the SLO probe has succeeded, or 0 while it fails."""
+        self._first_ms = self._slo_green_ms = 0
+        """The time of the first snapshot, and since when the newest one shows the SLO as met."""
 
     @property
     def probed(self) -> Periods:
@@ -140,8 +143,16 @@ class ImpactMeter:
             return ((self._unserved.since_ms, self._unserved.until_ms),)
         return ((self._slo_failed_ms, self._slo_served_ms),) if self._slo_failed_ms else ()
 
+    @property
+    def is_slo_kept(self) -> bool:
+        """Whether the SLO probe has succeeded in every second since before the incident."""
+        return self._is_whole and 0 < self._slo_green_ms <= self._first_ms
+
     def see(self, state: ScreenState) -> None:
         """Update this incident's running totals of requests and failures from a new state snapshot."""
+        self._first_ms = self._first_ms or state.at_ms
+        slo = state.slo
+        self._slo_green_ms = state.at_ms - slo.held_ms if slo is not None and slo.green else 0
         passed_ms = state.at_ms - self._at_ms if self._at_ms else 0
         self._at_ms = state.at_ms  # Also when the clock was set back.
         if is_discontinuous(passed_ms):
@@ -321,6 +332,8 @@ class ImpactTracker:
             felt = self._marked(feeling.felt(subject))
             is_its_own = felt.permille >= MIN_IMPACT_PERMILLE and not is_shared
             self.over[incident] = felt if is_its_own else UserImpact()
+            if feeling.is_slo_kept and not (is_its_own or felt.failed):
+                self.over[incident] = UserImpact(subject, is_kept=True, evidence=SLO_KEPT)
             self._probed[incident] = (feeling.probed, is_shared)
         return self.over.get(incident, UserImpact())
 

@@ -7,7 +7,7 @@ import msgspec
 
 from engine.checks.model import WalkedCause
 from engine.consensus.state_machine.cause_status import CauseStatus
-from engine.core.types import ChangeInitiator, FaultKind
+from engine.core.types import ChangeInitiator, FaultKind, SignalKind
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 
@@ -86,13 +86,15 @@ class SuspectedCause(SummaryStruct, frozen=True):
     complaint_object: str = ""
     """The object of that finding, such as ``Secret orders-key``."""
     exit_kind: ExitKind | None = None
-    """How the service went down, if ``kind`` is a crash and that is known. It affects only the wording."""
+    """How the service went down, after a crash or a bad release, if known. It affects only the wording."""
     label: str = ""
     """The name of an instance for people, such as ``shop on app1``. Empty for another service."""
     walked: WalkedCause | None = None
     """The cause that a walk has found in this service, if that is the most specific description."""
     is_left_behind: bool = False
     """Whether the service is blamed only for running a release that was undone for others."""
+    resource: SignalKind | None = None
+    """The resource that runs out, if ``kind`` is a leak and the evidence names only one."""
 
     @property
     def name(self) -> str:

@@ -44,6 +44,17 @@ FAULT_PHRASES = {
     FaultKind.BACKLOG: "the backlog of {} [keeps|kept] growing",
     FaultKind.FAILED: "{} exited before finishing its work",
 }
+LEAK_PHRASES: dict[SignalKind | None, str] = {
+    SignalKind.FILES: "{} [is|was] leaking file descriptors",
+    SignalKind.MEMORY: "{} [is|was] leaking memory",
+    SignalKind.POOL: "{} [is|was] leaking connections",
+    SignalKind.DISK: "{} [is|was] filling its disk",
+}
+_RESOURCE_NAMES = {
+    SignalKind.FILES: "file descriptors",
+    SignalKind.POOL: "connection pool",
+    SignalKind.PROCESSOR: "CPU limit",
+}
 CAUSE_PHRASES = {
     "disk-full": "the disk of {} [is|was] full",
     "shared-memory-full": "the shared memory of {} [is|was] full",
@@ -211,6 +222,7 @@ def _anomaly_phrase(anomaly: Anomaly, *, has_usual: bool = True, has_share: bool
         case SignalKind.TRAFFIC:
             return f"traffic {asked} [is|was] at {seen / max(1, usual):.0%} of the usual rate"
         case kind if kind.is_bounded:
-            return f"{signal.service} [has|had] used {seen / 10:.0f}% of its {kind}{usually}"
+            resource = _RESOURCE_NAMES.get(kind, kind)
+            return f"{signal.service} [has|had] used {seen / 10:.0f}% of its {resource}{usually}"
         case _:
             return f"{where} {signal.kind} [is|was] outside the normal range"

@@ -23,7 +23,7 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.diagnosis.citations import cited_id
-from engine.stream.changes import ChangeHistory, ShownChange, WhatChanged
+from engine.stream.changes import PENDING, ChangeHistory, ShownChange, WhatChanged
 from engine.summary.change_text import undo_reminders
 from engine.summary.model import SuspectedCause
 from engine.summary.phrases import join_with_and
@@ -125,6 +125,29 @@ def with_later_changes(listed: WhatChanged, current: WhatChanged, closed_ms: int
     from_ms = closed_ms - LAST_CHANGES_MS
     late = [it for it in current.others if it.id not in known and from_ms <= it.at_ms <= closed_ms]
     return replace(listed, others=(*late, *listed.others)) if late else listed
+
+
+def with_later_verdicts(listed: WhatChanged, changes: Iterable[ShownChange]) -> WhatChanged:
+    """Return a closed incident's ``listed`` changes with the verdicts that ``changes`` has by now."""
+    if all(it.verdict != PENDING for it in (*listed.blamed, *listed.others)):
+        return listed
+    judged = {it.id: it for it in changes if it.verdict != PENDING}
+
+    def updated(change: ShownChange) -> ShownChange:
+        now = judged.get(change.id)
+        if now is None or change.verdict != PENDING:
+            return change
+        return replace(
+            change,
+            verdict=now.verdict,
+            reason=now.reason,
+            verdict_text=now.verdict_text,
+            figures=now.figures,
+            judged_ms=now.judged_ms,
+        )
+
+    blamed, others = (tuple(map(updated, it)) for it in (listed.blamed, listed.others))
+    return replace(listed, blamed=blamed, others=others)
 
 
 def is_in_effect(change: ShownChange, changes: Iterable[ShownChange], at_ms: int) -> bool:

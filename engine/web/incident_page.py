@@ -5,8 +5,14 @@ from datetime import tzinfo
 from typing import NamedTuple
 
 from engine.stream.briefs import FixStep, IncidentBrief
-from engine.stream.event_kinds import CONSENSUS_KINDS
-from engine.stream.incident_status import duration_label, incident_trend, state_label
+from engine.stream.event_kinds import short_timeline
+from engine.stream.incident_status import (
+    describe_interval,
+    duration_label,
+    incident_trend,
+    slo_trend,
+    state_label,
+)
 from engine.stream.labels import event_label, event_text
 from engine.stream.opinions import ModelOpinion
 from engine.stream.queries import IncidentDetails
@@ -14,6 +20,7 @@ from engine.stream.state import IncidentRow, ScreenState, TimelineEntry, TrendRo
 from engine.summary.formatting import capitalize_first
 from engine.web.chart import (
     Marker,
+    Series,
     change_markers,
     error_series,
     latency_series,
@@ -58,6 +65,8 @@ class IncidentView(NamedTuple):
     """The services to whose pages the incident page links."""
     served_ms: int | None = None
     """When users were served again, if that is known to precede the closure."""
+    slo_trend: TrendRow | None = None
+    """The failures of the SLO probe, which the chart prefers to ``trend``."""
 
     @property
     def started_ms(self) -> int:
@@ -103,7 +112,7 @@ def view_of_row(
     brief = brief_of(row)
     blamed = (it for it in state.changes.values() if it.id in (row.blamed_changes or ()))
     named = dict.fromkeys((row.suspect, row.target, brief.impact_service))
-    return IncidentView(
+    view = IncidentView(
         f"#{incident_number(row.key)}",
         brief,
         row.opened_ms,
@@ -115,6 +124,7 @@ def view_of_row(
         [it for it in named if it and it in state.services],
         row.served_ms,
     )
+    return view._replace(slo_trend=slo_trend(state, view))
 
 
 def view_of_details(details: IncidentDetails) -> IncidentView:
@@ -218,14 +228,21 @@ def _opinion(opinion: ModelOpinion | None) -> str:
 
 def _chart(view: IncidentView, zone: tzinfo | None) -> str:
     trend = view.trend and incident_trend(view.trend, view)
-    if trend is None or sum(it >= 0 for it in trend.errors_permille) < 2:
+    failures = view.slo_trend or trend
+    if failures is None or sum(it >= 0 for it in failures.errors_permille) < 2:
         return ""
     markers = [*view.markers, Marker(view.opened_ms, "opened"), Marker(view.closed_ms, "closed")]
-    # The newest interval may have ended before the incident, and would contradict its impact.
-    errors = render_chart(error_series(trend), markers, zone, with_latest=False)
-    if max(trend.errors_permille, default=0) > 0:
+
+    def rendered(series: Series, of: TrendRow) -> str:
+        # The impact above the chart can be that of other requests, or of a shorter time.
+        label = ", ".join(filter(None, (f"{series.label} ({of.service})", describe_interval(of))))
+        # The newest interval may have ended before the incident, and would contradict its impact.
+        return render_chart(series._replace(label=label), markers, zone, with_latest=False)
+
+    errors = rendered(error_series(failures), failures)
+    if trend is None or max(failures.errors_permille, default=0) > 0:
         return errors
-    return render_chart(latency_series(trend), markers, zone, with_latest=False) or errors
+    return rendered(latency_series(trend), trend) or errors
 
 
 def _fix(view: IncidentView, zone: tzinfo | None) -> str:
@@ -275,8 +292,7 @@ def _actions(view: IncidentView, extras: PageExtras, *, is_stale: bool) -> str:
 def _timeline(entries: Sequence[TimelineEntry], zone: tzinfo | None) -> str:
     rows = [
         timed(it.at_ms, zone, f"<b>{text(event_label(it.kind))}</b> {text(event_text(it))}")
-        for it in entries
-        if it.kind not in CONSENSUS_KINDS
+        for it in short_timeline(entries)
     ]
     earlier, recent = rows[:-RECENT_EVENTS], items(rows[-RECENT_EVENTS:], "timeline")
     if not earlier:

@@ -170,8 +170,9 @@ def _host(row: HostRow) -> tuple[str, ...]:
         return f"{percent}%{meter}" if percent >= 0 else NOT_MEASURED
 
     note = row.note or (row.disk_mount and f"fullest disk: {row.disk_mount}")
+    badge = "" if row.is_unmeasured else health_badge(row.health)
     return (
-        f"{text(row.name)} {health_badge(row.health)}<small>{text(note)}</small>",
+        f"{text(row.name)} {badge}<small>{text(note)}</small>",
         usage("CPU", row.cpu),
         usage("Memory", row.memory),
         usage("Disk", row.disk),

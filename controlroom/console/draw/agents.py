@@ -17,7 +17,7 @@ from controlroom.console.draw.text import (
     wrap_exact,
 )
 from controlroom.shared.row_accessors import quarantined_agents
-from engine.stream.labels import phase_label
+from engine.stream.labels import phase_label, required_votes
 from engine.stream.state import AgentRow, Health, ScreenState
 
 CROWN = "♛"
@@ -35,6 +35,7 @@ _COLUMNS = (
     Column("seen", 6, 2, right=True),
 )
 SILENT_S = 3.0
+_FAULT_BUDGETS = {0: "no more agents", 1: "1 more agent"}
 
 
 def agent_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[StyledLine]]:
@@ -72,7 +73,8 @@ def consensus_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list
     if quarantined := quarantined_agents(state):
         facts.append(("quarantine", f"✖ {', '.join(quarantined)}", TextRole.BROKEN))
     if row is not None and row.plan_digest:
-        votes = f"{row.accepts} for, {row.rejects} against, {row.threshold} needed"
+        required = required_votes(row.threshold, swarm.quorum if swarm else 0)
+        votes = f"{row.accepts} for, {row.rejects} against, {required}"
         plan = f"{row.plan_digest[:12]}, attempt {row.attempt}: {votes}"
         facts.append(("plan", plan, TextRole.PLAIN))
         if row.certificate:
@@ -81,7 +83,7 @@ def consensus_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list
             expiry = f"none yet; the plan is valid until {clock(row.not_after_ms, zone)}"
             facts.append(("certificate", expiry, TextRole.PLAIN))
     if swarm is not None:
-        budget = f"{swarm.budget}/{swarm.f} more agents may fail; epoch {swarm.epoch}"
+        budget = f"{_FAULT_BUDGETS.get(swarm.budget, f'{swarm.budget} more agents')} may fail; epoch {swarm.epoch}"
         role = TextRole.PLAIN if swarm.budget else TextRole.WARN
         facts.append(("fault budget", f"{budget}, cluster {swarm.cluster}", role))
         facts.append(("policy", swarm.policy, TextRole.PLAIN))

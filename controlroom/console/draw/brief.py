@@ -20,7 +20,12 @@ from controlroom.shared import command_rules
 from controlroom.shared.incidents import DisplayedIncident, incident_name
 from engine.stream import legacy_rows
 from engine.stream.briefs import FixStep, IncidentBrief
-from engine.stream.incident_status import duration_label, incident_trend
+from engine.stream.incident_status import (
+    describe_interval,
+    duration_label,
+    incident_trend,
+    slo_trend,
+)
 from engine.stream.state import NO_DATA, Health, IncidentRow, ScreenState, TrendRow
 
 LABEL_WIDTH = 9
@@ -137,16 +142,26 @@ def _unhealthy(state: ScreenState) -> str:
     )
 
 
+def _titled(series: charts.Series, trend: TrendRow, state: ScreenState) -> charts.Series:
+    """Name the service and the intervals, which can differ from those of the impact above the chart."""
+    row = state.services.get(trend.service)
+    title = f"{clean(row.label if row else trend.service)} {series.title}"
+    # The newest interval may have ended before the incident, and would contradict its impact.
+    return series._replace(title=title, newest="", remark=describe_interval(trend))
+
+
 def _chart_lines(
-    trend: TrendRow, state: ScreenState, width: int, height: int, zone: tzinfo | None
+    trend: TrendRow,
+    failures: TrendRow,
+    state: ScreenState,
+    width: int,
+    height: int,
+    zone: tzinfo | None,
 ) -> list[StyledLine]:
     """Draw the error rate and any latency side by side, as sparklines if ``height`` is below 3."""
-    errors, latency = charts.error_series(trend), charts.latency_series(trend)
-    series = (errors, latency) if any(it != NO_DATA for it in latency.values) else (errors,)
-    # The newest interval may have ended before the incident, and would contradict its impact.
-    seconds = len(trend.errors_permille) * trend.step_ms // 1_000
-    span = f" in {seconds} s" if seconds < 120 else f" in {seconds // 60} min"
-    both = tuple(it._replace(title=it.title + span, newest="") for it in series)
+    both = [_titled(charts.error_series(failures), failures, state)]
+    if any(it != NO_DATA for it in trend.latency_ms):
+        both.append(_titled(charts.latency_series(trend), trend, state))
     each = min(width - LABEL_WIDTH, MAX_CHART_WIDTH) // len(both)
     if height >= 3:
         markers = charts.markers_of(state)
@@ -204,11 +219,10 @@ def brief_lines(
         wanted = {1: 2, 3: 4, 7: MAX_CHART_HEIGHT}.get(rank, 0) if it.trend is not None else 0
         if (grown := min(wanted, chart_height + room)) > max(1, chart_height):
             room, chart_height = room - grown + chart_height, grown
-    chart = (
-        _chart_lines(incident_trend(it.trend, it), state, width, chart_height, zone)
-        if it.trend and chart_height
-        else []
-    )
+    chart: list[StyledLine] = []
+    if it.trend and chart_height:
+        trend = incident_trend(it.trend, it)
+        chart = _chart_lines(trend, slo_trend(state, it) or trend, state, width, chart_height, zone)
     later = _labelled(parts[place] for place in sorted(kept - {0}))
     return [*headline, *_labelled(parts[:1]), *chart, *later]
 

@@ -36,7 +36,7 @@ _VERDICTS = {
     "unhealthy": ("✖", TextRole.BROKEN),
     "pending": ("…", TextRole.ACCENT),
 }
-_VERSIONS = re.compile(r" from( \S+ to \S+)$")
+_VERSIONS = re.compile(r"(?: from|(?= \S+ → ))( \S+ (?:to|→) \S+)$")
 _NO_UNDO = TextSpan("No undo: ", TextRole.DIM)
 _DIFF_ROLES = (
     (("+++", "---", "diff "), TextRole.STRONG),

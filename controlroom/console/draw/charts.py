@@ -51,6 +51,8 @@ class Series(NamedTuple):
     """The word for the newest interval. If it is empty, the title omits that value."""
     current: float | None = None
     """A more recent value, which the title shows instead of the newest interval's."""
+    remark: str = ""
+    """A qualifier that the title shows after the highest value, if there is room."""
 
     @property
     def start_ms(self) -> int:
@@ -186,8 +188,14 @@ def title_line(series: Series, width: int) -> StyledLine:
     newest, highest = _newest_and_highest(series)
     latest = f"{series.newest} {newest}, " if series.newest else ""
     figures = "no data" if highest == "–" else f"{latest}max {highest}"
-    rest = fit_to_width(f"  {figures}", width - len(series.title)).rstrip()
-    return StyledLine("", (TextSpan(series.title, TextRole.STRONG), TextSpan(rest, TextRole.DIM)))
+    title = series.title
+    if series.remark and highest != "–":
+        qualified = f"{figures} ({series.remark})"
+        figures = qualified if len(f"{title}  {qualified}") <= width else figures
+    if not series.newest and len(f"{title}  {figures}") > width:
+        title = fit_to_width(title, width - len(figures) - 2)
+    rest = fit_to_width(f"  {figures}", width - len(title)).rstrip()
+    return StyledLine("", (TextSpan(title, TextRole.STRONG), TextSpan(rest, TextRole.DIM)))
 
 
 def bar_lines(

@@ -22,7 +22,7 @@ from controlroom.console.draw.text import (
 from controlroom.shared.deploys import environment_rows
 from controlroom.shared.row_accessors import deploy_failed, has_drifted, split_health
 from engine.stream.labels import drift_label
-from engine.stream.state import DeployRow, LlmCosts, ScreenState
+from engine.stream.state import DeployRow, Health, LlmCosts, ScreenState
 
 __all__ = ["cost_lines", "environment_lines", "list_lines", "run_lines", "top_text"]
 
@@ -144,7 +144,9 @@ def _cells(row: DeployRow) -> dict[str, TextSpan]:
     drifted = has_drifted(row)
     return {
         "environment": TextSpan(clean(row.environment), TextRole.STRONG),
-        "health": health_span(row.health),
+        "health": health_span(row.health)
+        if row.run or row.health is not Health.UNKNOWN
+        else TextSpan("–", TextRole.DIM),
         "run": TextSpan(str(row.run) if row.run else "–"),
         "phase": TextSpan(f"{'▸ ' if row.busy else ''}{clean(phase)}", role),
         "drift": TextSpan(

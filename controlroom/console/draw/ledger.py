@@ -28,7 +28,7 @@ _COLUMNS = (
     Column("operations", 0, 8),
     Column("chain", 12, 2),
 )
-_ROUTINE_TAGS = frozenset({"probed", "elapsed"})
+_ROUTINE_TAGS = frozenset({"probed", "elapsed", "entry-times"})
 
 
 def ledger_lines(

@@ -38,6 +38,7 @@ _ORDER = {Health.BROKEN: 0, Health.WARN: 1, Health.UNKNOWN: 2, Health.OK: 3}
 _HEADROOM = 1.4
 """Keeps the sparklines of steady services in adjacent rows from merging into one block."""
 _NOTHING = TextSpan("·", TextRole.DIM)
+_NOT_MEASURED = TextSpan("not measured", TextRole.DIM)
 _TRENDS = (" ", "  ", "   ")
 """The blank titles of the sparkline columns. A table finds its cells by title."""
 
@@ -118,6 +119,8 @@ def _service_line(
         else TextSpan(note, TextRole.DIM),
         **(_sparklines(trend, spark) if trend is not None and spark else {}),
     }
+    if rate is None and trend is None and spark >= len(_NOT_MEASURED.text):
+        cells[_TRENDS[0]] = _NOT_MEASURED
     return table_line(row.name, cells, columns, width)
 
 
@@ -161,6 +164,9 @@ def _usage(label: str, value: int) -> TextSpan:
 
 
 def _host_cells(row: HostRow) -> dict[str, TextSpan]:
+    if row.is_unmeasured:
+        note = f"{GLYPHS[row.health]} {clean(row.note)}"
+        return {"host": TextSpan(clean(row.name)), "note": TextSpan(note, TextRole.DIM)}
     mount = f"({row.disk_mount})" if row.disk_mount not in ("", "/") else ""
     return {
         "host": TextSpan(clean(row.name)),
@@ -187,7 +193,13 @@ def host_lines(state: ScreenState, width: int) -> list[StyledLine]:
         ),
         width,
     )
-    return [table_line(row.name, _host_cells(row), columns, width) for row in rows]
+    without_usage = (Column("host", name, 9), Column("note", 0, 9))
+    return [
+        table_line(
+            row.name, _host_cells(row), without_usage if row.is_unmeasured else columns, width
+        )
+        for row in rows
+    ]
 
 
 def _item(key: str, health: Health, text: str, advice: str, width: int) -> list[StyledLine]:

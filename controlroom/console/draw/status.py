@@ -155,10 +155,10 @@ def _impact_segments(state: ScreenState, zone: tzinfo | None) -> list[_Segment]:
         words = f"{GLYPHS[users.health]} users: {clean(users.in_words(zone))}"
         return [_Segment(9 if users.is_bad else 6, TextSpan(words, ROLES[users.health]))]
     health = slo_health(slo)
-    said = TextSpan(
-        f"{GLYPHS[health]} {clean(slo.subject)} {percent(slo.success)} ok", ROLES[health]
-    )
-    return [_Segment(6, said)]
+    # The symbol is that of the newest second. The share covers ten seconds, and lags behind it.
+    figure = {Health.OK: f"{percent(slo.success)} ok", Health.WARN: "recovering"}
+    text = f"{GLYPHS[health]} {clean(slo.subject)} {figure.get(health, 'failing')}"
+    return [_Segment(6, TextSpan(text, ROLES[health]))]
 
 
 def _swarm(state: ScreenState) -> list[_Segment]:

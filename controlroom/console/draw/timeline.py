@@ -14,7 +14,7 @@ from controlroom.console.draw.text import (
     wrapped,
 )
 from controlroom.shared.row_accessors import verdict_of
-from engine.stream.event_kinds import CONSENSUS_KINDS
+from engine.stream.event_kinds import short_timeline
 from engine.stream.labels import author_label, event_label, event_text
 from engine.stream.state import UNVERIFIED_STATUS, TimelineEntry
 
@@ -76,7 +76,7 @@ def timeline_lines(
     """
     lines: list[StyledLine] = []
     if not entries:
-        return [StyledLine("", (TextSpan("no incident yet", TextRole.DIM),))]
+        return [StyledLine("", (TextSpan("no incident is open", TextRole.DIM),))]
     for entry in entries:
         lines += _entry_lines(entry, width, zone)
     return lines
@@ -87,19 +87,18 @@ def short_timeline_lines(
 ) -> list[StyledLine]:
     """Return one line for each event, without the steps of the consensus. None is any width."""
     lines = []
-    for entry in entries:
-        if entry.kind not in CONSENSUS_KINDS:
-            glyph, role = mark_of(entry)
-            kind = clean(event_label(entry.kind))
-            who = f"{entry.who}: " if entry.kind in _OPERATOR_KINDS else ""
-            text = clean(f"{who}{event_text(entry)}".removesuffix(": "))
-            lead = (
-                TextSpan(f"{clock(entry.at_ms, zone)} ", TextRole.DIM),
-                TextSpan(f"{glyph} {fit_to_width(kind, 12)} ", role),
-            )
-            if width is not None:
-                text = fit_to_width(text, width - cell_width(lead))
-            lines.append(StyledLine(key_of(entry), (*lead, TextSpan(text))))
+    for entry in short_timeline(entries):
+        glyph, role = mark_of(entry)
+        kind = clean(event_label(entry.kind))
+        who = f"{entry.who}: " if entry.kind in _OPERATOR_KINDS else ""
+        text = clean(f"{who}{event_text(entry)}".removesuffix(": "))
+        lead = (
+            TextSpan(f"{clock(entry.at_ms, zone)} ", TextRole.DIM),
+            TextSpan(f"{glyph} {fit_to_width(kind, 12)} ", role),
+        )
+        if width is not None:
+            text = fit_to_width(text, width - cell_width(lead))
+        lines.append(StyledLine(key_of(entry), (*lead, TextSpan(text))))
     return lines
 
 

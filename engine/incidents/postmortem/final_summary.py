@@ -79,7 +79,7 @@ def _user_impact(
     if felt.subject:
         if not felt.bad:
             return UserImpact(felt.subject, is_kept=True, evidence=felt.evidence)
-        if counted is None:
+        if counted is None or counted.is_kept:
             counted = _impact_from_history(gathered, seen, began_ms)
         return replace(counted, subject=felt.subject, lasted_ms=felt.bad_ms)
     if counted is not None:

@@ -24,8 +24,9 @@ from engine.stream import legacy_rows
 from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import state_label
+from engine.stream.labels import required_votes
 from engine.stream.state import TimelineEntry
-from engine.summary.change_text import MAX_EXCERPT_LINE_CHARS, diff_excerpt
+from engine.summary.change_text import MAX_EXCERPT_LINE_CHARS, diff_excerpt, is_named_release
 from engine.summary.findings import is_symptom, sites_with_error_page
 from engine.summary.formatting import (
     MINUTE_MS,
@@ -43,6 +44,7 @@ from engine.summary.formatting import (
     follow_up_task,
     format_time_span,
     format_user_share,
+    is_observed_crash,
     service_names,
     short_headline,
     symptom_texts,
@@ -121,7 +123,7 @@ def incident_brief(
         cause=_cause(summary),
         problem=describe_problem(summary) if summary.cause is not None else "",
         evidence=tuple(dict.fromkeys(evidence))[:MAX_EVIDENCE],
-        request_path=tuple(all_hops(summary)),
+        request_path=_request_path(summary),
         what_changed=(*comparison, *changes, *describe_change_coverage(summary)),
         fix=plan.steps if plan is not None else (),
         risk=plan.risk if plan is not None else "",
@@ -137,10 +139,18 @@ def incident_brief(
     )
 
 
+def _request_path(summary: IncidentSummary) -> tuple[str, ...]:
+    hops = tuple(all_hops(summary))
+    # The hops are in the present tense.
+    return (f"During the incident: {hops[0]}", *hops[1:]) if hops and summary.is_over else hops
+
+
 def _diff(summary: IncidentSummary) -> tuple[str, ...]:
     blamed = summary.what_changed.blamed if summary.what_changed is not None else ()
-    # A line with shortened paths is easier to read than one that the excerpt cuts.
     whole = blamed[0].diff.splitlines() if blamed else []
+    if blamed and is_named_release(blamed[0]):
+        whole = [it for it in whole if it[:1] not in "-+"]  # They only repeat the two versions.
+    # A line with shortened paths is easier to read than one that the excerpt cuts.
     shortened = with_short_paths("\n".join(it[1:] for it in whole), 0).split("\n")
     lines = (
         it[0] + short if len(it) > MAX_EXCERPT_LINE_CHARS else it
@@ -214,6 +224,9 @@ def _cause(summary: IncidentSummary) -> str:
     cause = summary.cause
     if cause is not None and cause.is_requested_undo:
         return capitalize_first(describe_problem(summary), service_names(summary))
+    if cause is not None and not cause.is_confirmed and is_observed_crash(cause):
+        problem = capitalize_first(describe_problem(summary), service_names(summary))
+        return f"{problem}; the agents have not confirmed that this is the cause"
     if cause is not None:
         return f"{'Confirmed' if cause.is_confirmed else 'Suspected'}: {describe_problem(summary)}"
     if not summary.suspects:
@@ -322,7 +335,8 @@ def _votes(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> s
     if rejects := proposal.count(AssessmentVerdict.REJECT):
         text += f", {rejects} against"
     needed = voting.threshold_of(proposal.plan.risk, machine.genesis)
-    return f"{text} ({needed} needed)" if accepts < needed else text
+    quorum = machine.genesis.quorum
+    return f"{text} ({required_votes(needed, quorum)})" if accepts < quorum else text
 
 
 def _proposal(

@@ -1,5 +1,6 @@
 """The changes in notifications and in the UI state. No I/O."""
 
+import re
 from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
@@ -27,6 +28,7 @@ from engine.stream.state import ChangeRow, IncidentRow, ScreenState
 from engine.summary.actions import refused_undos
 from engine.summary.change_text import (
     change_statement,
+    change_subject,
     manual_undo,
     manual_undo_ends_with_command,
 )
@@ -42,6 +44,7 @@ MAX_CHANGE_ROWS = 16
 MAX_DIFF_LINES, MAX_DIFF_LINE_CHARS = 600, 400
 MAX_HEADLINE_COMMAND = 130
 """A longer command would not leave room for the cause in a notification's first line."""
+_TAGGED = re.compile(r"(?P<tag>\S+) \((?P<id>\w+)\)")
 VERDICT_SENTENCES = 2
 """A notification has the verdict's reason and the figure that decided it."""
 
@@ -192,9 +195,17 @@ def change_rows(history: ChangeHistory, now_ms: int) -> dict[str, ChangeRow]:
 def change_row(change: ShownChange) -> ChangeRow:
     """Return the UI row of one change."""
     return ChangeRow(
-        *(change.id, change.service, change.kind, change.at_ms, change_statement(change)),
+        *(change.id, change.service, change.kind, change.at_ms, _row_summary(change)),
         *(change.author, change.verdict, change.reverted_ms),
     )
+
+
+def _row_summary(change: ShownChange) -> str:
+    """Return what changed. A tag that has moved to another image is named only once."""
+    old, new = (_TAGGED.fullmatch(it) for it in (change.old_version, change.new_version))
+    if change.is_version_change and old and new and old["tag"] == new["tag"]:
+        return f"{change_subject(change)}: {change.name} {old['tag']} {old['id']} → {new['id']}"
+    return change_statement(change)
 
 
 def change_details(change: ShownChange, obstacle: str) -> ChangeDetails:

@@ -186,12 +186,14 @@ def _service_row(
     if spec.place and _is_node_silent(spec, window, now_ms):
         health, note, work = Health.UNKNOWN, f"{spec.place} is unreachable", ""
     run = status.generation if status is not None else None
+    # The proxy in front of a data store counts connections, over which any number of requests may run.
+    is_counted = not window.cadence.calls_ms or spec.kind == "http"
     return ServiceRow(
         name=spec.name,
         health=health,
         release=run.release if run is not None else spec.release,
         pid=run.pid if run is not None else 0,
-        rate=round(sum(map(_rate, into)), 1),
+        rate=round(sum(map(_rate, into)), 1) if is_counted else 0.0,
         errors=_failing(together),
         p95_ms=0.0,
         note=note,
@@ -199,7 +201,7 @@ def _service_row(
         worked_on=work,
         place=spec.place,
         service=shared_name(window.manifest, spec.name),
-        counts_requests=any(it.span_ms for it in into),
+        counts_requests=is_counted and any(it.span_ms for it in into),
     )
 
 

@@ -56,7 +56,7 @@ from engine.summary.impact import MIN_IMPACT_PERMILLE, ImpactTracker
 from engine.summary.model import ExternalAlert, IncidentSummary, OffLedgerDetails, UserImpact
 from engine.summary.outage_times import MeasuredFailures
 from engine.summary.traffic_impact import WINDOW_MS, current_traffic_impact
-from engine.summary.what_changed import what_changed, with_later_changes
+from engine.summary.what_changed import what_changed, with_later_changes, with_later_verdicts
 from engine.symptoms.call_graph import with_dependencies
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -158,13 +158,14 @@ def _with_last_changes(
     feelings: ImpactTracker,
     closed_ms: int,
 ) -> IncidentSummary:
-    """Add the changes that were made before the incident closed, but were observed too late for ``before``."""
+    """Add the verdicts and the changes from before the closure that came too late for ``before``."""
     history, listed = feelings.change_history, before.what_changed
     if history is None or listed is None:
         return before
+    listed = with_later_verdicts(listed, history.changes)
     made = tuple(it for it in history.changes if before.since_ms < it.at_ms <= closed_ms)
     if not made:
-        return before
+        return replace(before, what_changed=listed)
     history = replace(history, changes=made)
     current = what_changed(incident, council, history, before.suspects, before.since_ms)
     return replace(before, what_changed=with_later_changes(listed, current, closed_ms))

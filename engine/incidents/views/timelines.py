@@ -52,6 +52,7 @@ from engine.incidents.views.later_text import external_author
 from engine.incidents.views.operation_text import describe
 from engine.incidents.views.timeline_fields import convicted_by, outcome_of, subjects_of, title_of
 from engine.remediation.resources.bindings import Binding
+from engine.stream.labels import required_votes
 from engine.stream.listed_operations import ListedOperation
 from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
@@ -499,7 +500,7 @@ class IncidentTimelines:
             return ""
         needed = voting.threshold_of(proposal.plan.risk, genesis)
         accepts = proposal.count(AssessmentVerdict.ACCEPT)
-        return f"accepted by {accepts} of {genesis.n} ({needed} needed)"
+        return f"accepted by {accepts} of {genesis.n} ({required_votes(needed, genesis.quorum)})"
 
 
 def _kind_of(operation: Operation) -> str:

@@ -9,7 +9,7 @@ from engine.core.legacy_text import is_version_summary
 from engine.core.types import RemediationPlan, RevertChange
 from engine.notify.message import to_plain_line
 from engine.stream.changes import ShownChange
-from engine.summary.change_text import change_clause, shared_edits
+from engine.summary.change_text import change_clause, is_named_release, shared_edits
 from engine.summary.names import with_node
 from engine.summary.phrases import join_with_and
 
@@ -41,10 +41,13 @@ def describe_undo_plan(
     has_migration = any(it.has_migration for it in reverts)
     schema = ", but keep the changed database schema" if has_migration else ""
     secrets = " (restores earlier secrets)" if any(it.restores_secret for it in reverts) else ""
-    return f"{join_with_and(named)} for {join_with_and(services)}{secrets}{schema}"
+    whose = join_with_and(services)
+    if len(edits) == 1 and is_named_release(edits[0][0]):
+        return f"{_undo_phrase(edits[0][0], whose)}{secrets}{schema}"
+    return f"{join_with_and(named)} for {whose}{secrets}{schema}"
 
 
-def _undo_phrase(change: ShownChange) -> str:
+def _undo_phrase(change: ShownChange, release_name: str = "the release") -> str:
     name, old, new = (
         to_plain_line(it, MAX_EDIT_CHARS)
         for it in (change.name, change.old_version, change.new_version)
@@ -55,5 +58,5 @@ def _undo_phrase(change: ShownChange) -> str:
     if is_version_change is None:
         is_version_change = is_version_summary(change.summary, change.new_version)
     if old and new and is_version_change:
-        return f"roll {name} back from {new} to {old}"
+        return f"roll {release_name if is_named_release(change) else name} back from {new} to {old}"
     return f"undo “{to_plain_line(change_clause(change), MAX_EDIT_CHARS)}”"

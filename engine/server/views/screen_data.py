@@ -178,7 +178,8 @@ class ScreenData:
             texts = self._projection.findings.get(incident.key, ())
             suspects = suspects_of(incident, self._machine, self._logged_cause, texts)
             return replace(known, suspects=with_observed_exits(suspects, self._window))
-        if incident.status.is_closed and incident.key in self._impact.served:
+        is_measured = incident.key in self._impact.served or incident.key in self._impact.told
+        if incident.status.is_closed and is_measured:
             story = self._projection.story
             return closed_incident_summary(incident, self._machine, story, self._impact)
         if incident.status.is_closed:

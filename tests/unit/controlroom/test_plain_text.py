@@ -15,10 +15,10 @@ from tests.incident_states import START_MS, calm, story
 GOLDEN = """\
 14:13:20  fleet         green: 8 services
 14:13:20  swarm         ready: 5 agents, quorum 4, leader resolution-1
-14:13:20  slo           checkout green; 100% of requests succeeded in the last 10 s
+14:13:20  slo           checkout green; all requests succeeded in the last second
 14:13:22  fleet         orders is broken
 14:13:22  fleet         payments is broken: exited: signal 9
-14:13:22  slo           checkout red; 62% of requests succeeded in the last 10 s
+14:13:22  slo           checkout red; requests failed or were slow in the last second
 14:13:22  detected      detection-1: checkout fails: orders errors 49 % (habit 0 %), 3 signals
 14:13:22  confirmed     diagnosis-1: sees it too: orders errors 47 %
 14:13:22  confirmed     prediction-1: sees it too: gateway errors 12 %
@@ -34,7 +34,7 @@ orders>payments +3.1), orders errors 0.02, postgres slow 0.01; ruled out: gatewa
 14:13:26  certificate   agents: 5be1d04a5be1 signed by 4 of 5
 14:13:26  acted         actuator: step 0 done, now pid 4242
 14:13:27  fleet         green: 8 services
-14:13:34  slo           checkout green; 100% of requests succeeded in the last 10 s
+14:13:34  slo           checkout green; all requests succeeded in the last second
 14:13:34  recovered     detection-1: attempt 1: the telemetry is back to normal
 14:13:34  recovered     diagnosis-1: attempt 1: the telemetry is back to normal
 14:13:34  recovered     prediction-1: attempt 1: the telemetry is back to normal
@@ -141,7 +141,7 @@ def test_an_outage_is_printed_once_however_often_the_link_retries() -> None:
         "engine        connected",
         "fleet         green: 8 services",
         "swarm         ready: 5 agents, quorum 4, leader resolution-1",
-        "slo           checkout green; 100% of requests succeeded in the last 10 s",
+        "slo           checkout green; all requests succeeded in the last second",
         "engine        not connected: nobody listens",
         "engine        connected",
     ]

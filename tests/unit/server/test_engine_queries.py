@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import asynccontextmanager
+from types import SimpleNamespace
 from typing import cast
 
 import pytest
@@ -19,7 +20,10 @@ from engine.core.process.supervisor import Supervisor
 from engine.incidents.recorded_details import DetailKind, read_briefs, read_details
 from engine.incidents.replay import read_recording
 from engine.incidents.state_history import read_state_history
+from engine.incidents.views.summaries import open_incident_summary
+from engine.incidents.views.timelines import IncidentTimelines
 from engine.server.engine import Engine
+from engine.server.views.screen_data import ScreenData
 from engine.stream.local_instances import target_of
 from engine.stream.queries import (
     ChangeQuery,
@@ -32,6 +36,8 @@ from engine.stream.queries import (
     ServiceQuery,
 )
 from engine.stream.query_client import ReplayQueries
+from engine.stream.state import ScreenState, SloRow
+from engine.summary.impact import ImpactTracker
 from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 from tests.unit.consensus.ledger.ledger_writer import Notary
 from tests.unit.incidents.views.test_projection import DIAGNOSIS_SAID
@@ -108,6 +114,23 @@ async def test_an_open_incident_and_its_log_are_answered_live_and_in_the_replay(
     assert asdict(last.incident.brief) == asdict(live)
     assert (await ReplayQueries(recording, lambda: last).log(LogQuery("payments"))).lines == (line,)
     assert all(not it.trends and not it.gaps for _, it in read_state_history(paths.sightings))
+
+
+def test_the_first_brief_of_a_closed_incident_has_the_measured_impact(tmp_path):
+    harness, tracker = ClusterHarness(), ImpactTracker()
+    harness.run_to_acted(restart())
+    machine, slo = harness.council, SloRow("checkout", False, 1_000, 0.3, (300,))
+    for at_ms in (1_000, 2_000, 3_000):
+        tracker.see(ScreenState(at_ms=at_ms, slo=slo), [CHECKOUT])
+    open_incident_summary(machine.incidents[CHECKOUT], machine, None, {}, tracker)
+    story = IncidentTimelines(machine)
+    projection = SimpleNamespace(story=story, findings={})
+    screen = ScreenData(machine, projection, None, None, {}, lambda: None, "host", 0)
+    screen.take_summaries(tracker)
+    harness.recover()
+
+    row = SimpleNamespace(opened_ms=1_000, closed_ms=4_000)
+    assert screen._summary(machine.incidents[CHECKOUT], row).felt.permille == 700
 
 
 async def test_a_closed_incident_comes_from_the_ledger(tmp_path):

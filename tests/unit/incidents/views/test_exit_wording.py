@@ -4,13 +4,17 @@ import pytest
 from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.core.types import FaultKind
+from engine.incidents.views.briefs import BriefContext, incident_brief
 from engine.incidents.views.situation import troubles
 from engine.incidents.views.summaries import closed_incident_summary
 from engine.notify.engine_status import OpenProblem, StatedCause
 from engine.platforms.observed_state import ObservedState
 from engine.summary.builder import SummaryContext, build_summary
-from engine.summary.formatting import describe_problem
+from engine.summary.exits import with_observed_exits
+from engine.summary.formatting import broke, describe_problem
 from engine.summary.impact import ImpactTracker
+from engine.summary.model import ExitKind, SuspectedCause
 from tests.unit.agents.checked_site import REDIS, Site
 
 
@@ -86,3 +90,36 @@ def test_a_stop_is_no_crash_after_the_service_is_back() -> None:
     assert describe_problem(summary) == "redis was not running because it was stopped"
     from_ledger = build_summary(incident, site.council, SummaryContext(opened_ms), lambda _: None)
     assert describe_problem(from_ledger) == "redis was not running"
+
+
+@pytest.mark.parametrize(
+    ("exit_kind", "headline", "cause"),
+    [
+        (ExitKind.CRASHED, "redis crashed", "redis crashed; the agents have not confirmed that"),
+        (None, "redis crashed (suspected)", "Suspected: redis crashed"),
+    ],
+)
+def test_a_reported_crash_is_a_fact_before_it_is_the_confirmed_cause(
+    exit_kind: ExitKind | None, headline: str, cause: str
+) -> None:
+    site = SiteWithExits()
+    site.end("signal 9")
+    site.run(20)
+    [incident] = site.incidents
+    suspect = SuspectedCause(REDIS, FaultKind.CRASH, is_sure=True, exit_kind=exit_kind)
+    summary = replace(build_summary(incident, site.council), suspects=(suspect,))
+
+    brief = incident_brief(incident, site.council, summary, BriefContext())
+
+    assert brief.headline == headline
+    assert brief.cause.startswith(cause)
+
+
+def test_a_release_that_crashes_is_not_said_to_return_errors() -> None:
+    site = SiteWithExits()
+    site.end("code 1")
+    site.run(5)
+
+    [cause] = with_observed_exits([SuspectedCause(REDIS, FaultKind.BAD_DEPLOY)], site.windows[0])
+
+    assert broke(cause, over=False) == "the new release of redis fails"

@@ -192,7 +192,7 @@ def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
         ("assessed", "detection-1", "accept 0.80"),
         ("assessed", "diagnosis-1", "accept 0.80"),
         ("assessed", "prediction-1", "accept 0.80"),
-        ("decided", "council", "accepted by 3 of 5 (3 needed)"),
+        ("decided", "council", "accepted by 3 of 5 (3 needed, then 4 signatures)"),
         ("certificate", "council", f"{harness.row.certificate[:12]} signed by 4 of 5"),
         ("acted", "actuator", "step 1 done"),
         ("recovered", "detection-1", "the telemetry is back to normal"),

@@ -1,0 +1,86 @@
+"""Figures that appear together on a screen do not contradict each other."""
+
+from datetime import UTC
+
+from msgspec.structs import replace
+
+from controlroom.console.draw.brief import brief_lines
+from controlroom.console.draw.drills import progress_lines
+from controlroom.console.draw.overview import host_lines, service_lines
+from controlroom.console.draw.timeline import short_timeline_lines
+from controlroom.shared.incidents import DisplayedIncident
+from engine.stream.labels import required_votes
+from engine.stream.state import (
+    NO_DATA,
+    DrillRow,
+    DrillTimes,
+    FinishedDrill,
+    Health,
+    HostRow,
+    ScreenState,
+    ServiceRow,
+    SloRow,
+    TimelineEntry,
+)
+from engine.web.incident_page import PageExtras, incident_page, view_of_row
+from tests.console.briefed_states import quiet, waiting
+
+FAILING = SloRow(
+    "checkout", green=False, held_ms=4_000, success=0.7, history=(1_000,) * 60 + (300,) * 4
+)
+
+
+def brief_text(state: ScreenState) -> str:
+    assert state.incident is not None
+    shown = DisplayedIncident.of(state.incident, state)
+    return "\n".join(it.text for it in brief_lines(shown, state, 130, 40, UTC))
+
+
+def test_the_chart_below_the_impact_shows_the_same_requests() -> None:
+    state = replace(waiting(), slo=FAILING)
+    assert state.incident is not None
+    page = incident_page(view_of_row(state.incident, state, ()), PageExtras(), state.at_ms, UTC)
+
+    assert "checkout errors  max 70%" in brief_text(state)
+    assert "Failed requests (checkout)</b><span>peak 70%" in page.parts["primary"]
+
+
+def test_a_chart_of_other_requests_names_them_and_its_intervals() -> None:
+    [title] = [it for it in brief_text(replace(waiting(), slo=None)).splitlines() if "max" in it]
+
+    assert title.split()[:2] == ["payments", "errors"]
+    assert "(15 s means)" in title
+
+
+def test_the_votes_mention_the_quorum_only_if_it_is_higher() -> None:
+    assert required_votes(3, 4) == "3 needed, then 4 signatures"
+    assert required_votes(4, 4) == "4 needed"
+
+
+def test_what_is_not_measured_says_so() -> None:
+    host = HostRow("engine", Health.UNKNOWN, NO_DATA, NO_DATA, NO_DATA, "", "usage is not measured")
+    store = ServiceRow("store", Health.OK, "", 1, 0.0, 0.0, 0.0)
+    state = replace(quiet(), hosts={"engine": host}, services={"store": store})
+
+    assert host_lines(state, 70)[0].text.strip() == "engine ○ usage is not measured"
+    assert "not measured" in service_lines(state, 120)[1][0].text
+
+
+def test_the_drills_view_lists_the_drills_that_the_demo_ran() -> None:
+    leak = FinishedDrill("leak", DrillTimes(1_000, detection=9_000), is_prevented=True)
+    crash = FinishedDrill("crash", DrillTimes(60_000), quarantined=("diagnosis-1",))
+
+    _, newer, older = progress_lines(DrillRow(running=False, finished=(leak, crash)), 0, 120, UTC)
+
+    assert "diagnosis-1 was quarantined" in newer.text
+    assert "fixed before any request failed" in older.text
+
+
+def test_the_timeline_has_one_line_for_what_each_agent_reported() -> None:
+    entries = tuple(
+        TimelineEntry(at_ms=1, sequence_number=1, kind=kind, who=who, text="same")
+        for kind in ("cleared", "noted")
+        for who in ("a", "b")
+    )
+
+    assert len(short_timeline_lines(entries, None)) == 3
