@@ -33,6 +33,13 @@ def service_traffic(state: ScreenState, row: ServiceRow) -> ServiceTraffic:
     )
 
 
+def measures_users(state: ScreenState) -> bool:
+    """Check whether any probe or request count would show that user requests fail."""
+    is_probed = any(it.health not in (None, Health.UNKNOWN) for it in state.links.values())
+    is_counted = any(it.rate or it.counts_requests for it in state.services.values())
+    return state.slo is not None or is_probed or is_counted
+
+
 def with_service_status(state: ScreenState) -> ScreenState:
     """Return ``state`` in which no service is healthy while another part of the state contradicts that.
 

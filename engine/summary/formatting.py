@@ -363,8 +363,7 @@ def _short_problem(account: IncidentSummary) -> str:
     if cause.finding is not None:
         return capitalize_first(cause.finding.short_statement, names)
     found = account.finding
-    is_own = found is not None and found.service == cause.service and not is_symptom(found)
-    if found is not None and is_own and _is_vague(cause):
+    if found is not None and found.service == cause.service and _is_vague(cause):
         return capitalize_first(found.short_statement, names)
     text = _describe_fault(cause, over=account.is_over or _has_recovered(account))
     is_fact = cause.is_confirmed or cause.is_requested_undo or is_observed_crash(cause)

@@ -135,6 +135,8 @@ def _link(other: str, link: LinkRow, state: ScreenState) -> tuple[str, ...]:
     if link.health is not None:
         probe = f"{name} {health_badge(link.health)}<small>probe: {text(link.note)}</small>"
         return probe, NOT_MEASURED, NOT_MEASURED, NOT_MEASURED
+    if not link.rate:  # A configured call has a row even if nothing counts it.
+        return name, NOT_MEASURED, NOT_MEASURED, NOT_MEASURED
     return name, *_traffic(link.rate, link.errors, link.p95_ms or link.mean_ms)
 
 

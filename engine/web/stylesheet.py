@@ -128,6 +128,7 @@ main #fix,main #actions,main #events{margin:0 0 .9rem calc(56% + .9rem)}
 #actions{max-height:none;padding:.85rem 1rem;border:1px solid var(--accent);border-radius:.6rem;box-shadow:none}
 .figures dd{font-size:1.5rem}.services .value small{display:inline}#fleet .buttons,#heading .buttons{max-width:16rem}
 .services>li{grid-template-columns:2fr repeat(3,1fr);gap:1rem}.services .name{grid-column:auto}
+.services .name:only-child{grid-column:1/-1;justify-content:flex-start}
 .sites>li{grid-template-columns:2.6fr repeat(3,1fr);column-gap:1rem}.sites div{grid-column:auto}.sites p small{display:inline}
 .charts{display:grid;grid-template-columns:repeat(3,1fr);gap:1.5rem}.charts figure{margin:0}.charts .plot{height:8rem}
 }

@@ -16,6 +16,7 @@ MAX_DAYS = 366
 MAX_LISTED = 300
 """Maximum number of listed incidents. The figures count all of them."""
 _BY_PROBE = "Availability is the share of time in which the SLO probe succeeded."
+_NOT_MEASURED = "Availability is not measured, because there is no probe and no request count."
 _BY_INCIDENTS = (
     "Availability is the share of time without an incident in which probes or user requests "
     "failed. Time in which Incident Commander was not running counts as available."
@@ -75,6 +76,17 @@ def reliability(
         availability=total.availability,
         method=_BY_PROBE if is_probed else _BY_INCIDENTS,
     )
+
+
+def without_availability(history: IncidentHistory) -> IncidentHistory:
+    """Return ``history`` for a fleet in which nothing would show that user requests fail.
+
+    An availability below 100 % was measured at some time, and is kept.
+    """
+    if history.availability != 1:
+        return history
+    days = tuple(replace(it, availability=None) for it in history.days)
+    return replace(history, days=days, availability=None, method=_NOT_MEASURED)
 
 
 def _has_recovery(row: PastIncident) -> bool:

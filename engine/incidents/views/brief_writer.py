@@ -17,6 +17,7 @@ from engine.incidents.views.trends import impact_service
 from engine.remediation.resources.bindings import Binding
 from engine.stream.briefs import IncidentBrief
 from engine.stream.changes import ShownChange
+from engine.stream.service_status import measures_users
 from engine.stream.state import Health, IncidentRow, ScreenState, TrendRow
 from engine.stream.uncounted_requests import why_uncounted
 from engine.summary.model import IncidentSummary
@@ -136,7 +137,8 @@ class BriefWriter:
                 state.trends.get(charted), min(self._closed_ms, summary.since_ms or now_ms)
             ),
             why_uncounted=why_uncounted(state),
-            measures_users=_measures_users(state),
+            measures_users=measures_users(state),
+            failing_work=_failing_work(state, summary),
         )
         return incident_brief(incident, machine, summary, context)
 
@@ -149,7 +151,9 @@ def _recent_errors_permille(trend: TrendRow | None, since_ms: int) -> int:
     return max(0, *trend.errors_permille[-steps:], 0) if steps > 0 else 0
 
 
-def _measures_users(state: ScreenState) -> bool:
-    is_probed = any(it.health not in (None, Health.UNKNOWN) for it in state.links.values())
-    is_counted = any(it.rate or it.counts_requests for it in state.services.values())
-    return state.slo is not None or is_probed or is_counted
+def _failing_work(state: ScreenState, summary: IncidentSummary) -> tuple[str, ...]:
+    """Return the names of the failing workers, queues and jobs of an incident's services."""
+    own = {summary.subject, *(it.service for it in (*summary.suspects[:1], *summary.findings))}
+    failing = (it for it in state.work.values() if it.health is Health.BROKEN)
+    labels = (it.label for it in failing if not own.isdisjoint((it.service, *it.consumers)))
+    return tuple(dict.fromkeys(labels))

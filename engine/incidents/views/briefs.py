@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
+from engine.checks.wording import listed
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
 from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
@@ -85,6 +86,8 @@ class BriefContext(msgspec.Struct, frozen=True, kw_only=True):
     """Why the request counts are incomplete, if they are."""
     measures_users: bool = True
     """Whether any probe or request count would show that user requests fail."""
+    failing_work: tuple[str, ...] = ()
+    """The incident's workers, queues and jobs that fail now."""
 
 
 def fix_to_show(
@@ -201,6 +204,8 @@ def _impact(summary: IncidentSummary, context: BriefContext) -> str:
             text or "the impact on users was not measured", service_names(summary)
         )
     impact = "; ".join(filter(None, (impact, outage)))
+    if not impact and context.failing_work:
+        return f"Background work is failing: {listed(context.failing_work)}"
     if not impact and context.why_uncounted:
         return f"Unknown: {context.why_uncounted}"
     if not impact and not context.measures_users:

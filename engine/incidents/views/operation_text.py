@@ -135,9 +135,9 @@ def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operatio
 
 
 def describe_process_instance(generation: InstanceId) -> str:
-    """Describe a process instance as ``pid 4104``, or as ``run 5a3c09`` for a container, pod or task."""
+    """Describe a process instance as ``pid 4104``, or as ``instance 5a3c09`` for a container, pod or task."""
     pid = generation.pid
-    return f"pid {pid}" if pid <= MAX_PID else f"run {pid:x}"[:10]
+    return f"pid {pid}" if pid <= MAX_PID else "instance " + f"{pid:x}"[:6]
 
 
 def _policy_in_words(configured: PolicyChanged) -> str:

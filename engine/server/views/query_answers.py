@@ -15,6 +15,7 @@ from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.types import RevertRequested
 from engine.incidents.change_history import LATEST_MS
 from engine.incidents.postmortem.listing import row_of
+from engine.incidents.postmortem.reliability import without_availability
 from engine.incidents.stored_queries import PastIncidentReader, StoredQueries
 from engine.incidents.views import Projection
 from engine.incidents.views.change_facts import change_details
@@ -39,6 +40,7 @@ from engine.stream.queries import (
     ServiceDetails,
     ServiceQuery,
 )
+from engine.stream.service_status import measures_users
 from engine.telemetry.sliding_window import SlidingWindow
 
 LEDGER_ANSWER_VALID_MS = 60_000
@@ -162,7 +164,8 @@ class EngineQueries:
     async def history(self, query: HistoryQuery) -> IncidentHistory:
         """Return past incidents, with the mean time to recovery and the availability."""
         work = partial(self._stored.history, query, self._clock.unix_ms())
-        return await self._read_ledger(query, work)
+        history, state = await self._read_ledger(query, work), self._screen.published
+        return history if state.sites or measures_users(state) else without_availability(history)
 
     async def incident(self, query: IncidentQuery) -> IncidentDetails:
         """Return an open or closed incident."""

@@ -145,5 +145,6 @@ async def test_a_closed_incident_comes_from_the_ledger(tmp_path):
     assert [it.key for it in history.incidents] == [CHECKOUT]
     assert len(history.days) == 7
     assert history.days[0].availability is None
+    assert history.availability != 1, "no probe has reported"
     assert details.brief.state == "Resolved"
     assert details.brief.fix[0].text == "Restart payments"

@@ -13,13 +13,15 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.incidents.views import Projection
+from engine.incidents.views.brief_writer import BriefWriter
 from engine.incidents.views.change_facts import change_row
 from engine.incidents.views.fleet import service_rows
 from engine.incidents.views.undo_plans import describe_undo_plan
 from engine.stream.changes import ShownChange, WhatChanged
 from engine.stream.findings import FindingObject, ShownFinding
-from engine.stream.state import ScreenState, SloRow
-from engine.summary.builder import describe_hypothesis
+from engine.stream.state import Health, ScreenState, SloRow, WorkRow
+from engine.summary.builder import build_summary, describe_hypothesis
 from engine.summary.change_text import change_statement
 from engine.summary.formatting import broke, short_headline
 from engine.summary.impact import ImpactTracker
@@ -28,8 +30,9 @@ from engine.summary.what_changed import with_later_verdicts
 from engine.telemetry.cadence import EVERY_SECOND
 from engine.telemetry.samples import LinkObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.cluster_harness import MANIFEST
+from tests.cluster_harness import DIAGNOSIS, MANIFEST, ClusterHarness
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
+from tests.unit.incidents.views.test_projection import DIAGNOSIS_SAID
 
 RELEASE = ShownChange(
     id="ab" * 32,
@@ -133,3 +136,23 @@ def test_the_undo_of_a_release_names_the_service_and_no_path() -> None:
     text = describe_undo_plan(live.plan, site.council, [replace(RELEASE, id=release.id.hex())])
 
     assert text == "roll web back from 1.1.0 to 1.0.0"
+
+
+def test_the_impact_names_only_the_failing_work_of_the_incident() -> None:
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(DIAGNOSIS, DIAGNOSIS_SAID)
+    machine = harness.council
+    projection = Projection(machine, SlidingWindow(MANIFEST))
+    rows = (
+        WorkRow("invoices", "queue", Health.BROKEN, consumers=("payments",)),
+        WorkRow("backup", "job", Health.BROKEN, service="redis"),
+    )
+    state = replace(projection.state(1_000), work={it.key: it for it in rows})
+    writer = BriefWriter(machine, projection.story, lambda it, _: build_summary(it, machine))
+
+    row = writer.in_state(state, {}, ()).incident
+
+    assert row is not None
+    assert row.brief is not None
+    assert row.brief.impact == "Background work is failing: invoices"
