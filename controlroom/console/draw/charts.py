@@ -7,6 +7,7 @@ without a measurement is drawn as dots, so that it differs from a measured zero 
 import math
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime, tzinfo
+from functools import lru_cache
 from itertools import groupby
 from statistics import fmean
 from typing import NamedTuple
@@ -124,17 +125,24 @@ def markers_of(state: ScreenState, service: str = "") -> list[Marker]:
 
 def _columns(series: Series, width: int) -> list[float | None]:
     """Resample ``series`` to ``width`` columns. A column without a measurement is None."""
-    count = len(series.values)
-    columns: list[float | None] = []
+    parts = [series.values[it] for it in _column_slices(len(series.values), width)]
+    if NO_DATA in series.values:
+        parts = [[value for value in it if value != NO_DATA] for it in parts]
+    return [series.merge(it) if it else None for it in parts]
+
+
+@lru_cache(maxsize=64)
+def _column_slices(count: int, width: int) -> tuple[slice, ...]:
+    """Return the part of ``count`` values that each of ``width`` columns shows."""
+    slices = []
     for column in range(width):
         first = column * count // width
         last = max(first + 1, (column + 1) * count // width)
         if count < width:  # The interval in which the column ends, so that markers line up.
             last = -(-(column + 1) * count // width)
             first = max(0, last - 1)
-        measured = [value for value in series.values[first:last] if value != NO_DATA]
-        columns.append(series.merge(measured) if measured else None)
-    return columns
+        slices.append(slice(first, last))
+    return tuple(slices)
 
 
 def _top(series: Series) -> float:

@@ -4,6 +4,7 @@ import textwrap
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, tzinfo
 from enum import StrEnum
+from functools import lru_cache
 from typing import NamedTuple
 
 from rich.cells import cell_len, chop_cells, set_cell_size
@@ -46,6 +47,7 @@ class StyledLine(NamedTuple):
         return "".join(span.text for span in self.spans)
 
 
+_EMPTY = TextSpan("")
 GLYPHS = {Health.OK: "●", Health.WARN: "▲", Health.BROKEN: "✖", Health.UNKNOWN: "○"}
 ROLES = {
     Health.OK: TextRole.OK,
@@ -180,13 +182,17 @@ def table_line(
 ) -> StyledLine:
     """Lay out one table row. ``cells`` maps column titles to their content."""
     fixed = sum(column.width for column in columns) + len(columns) - 1
-    spans: list[TextSpan] = []
-    for place, column in enumerate(columns):
-        cell = cells.get(column.title, TextSpan(""))
-        room = column.width or max(0, width - fixed)
-        text = fit_to_width(cell.text, room, right=column.right)
-        spans.append(TextSpan(text if place == len(columns) - 1 else text + " ", cell.role))
+    spare, last = max(0, width - fixed), len(columns) - 1
+    spans = [
+        _fitted(cells.get(it.title, _EMPTY), it.width or spare, it.right, " " * (place < last))
+        for place, it in enumerate(columns)
+    ]
     return StyledLine(key, tuple(spans))
+
+
+@lru_cache(maxsize=2_048)  # Few cells of a table change from one frame to the next.
+def _fitted(cell: TextSpan, width: int, right: bool, gap: str) -> TextSpan:
+    return TextSpan(fit_to_width(cell.text, width, right=right) + gap, cell.role)
 
 
 def clock(at_ms: int, zone: tzinfo | None = None) -> str:
