@@ -5,7 +5,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.stream.state import Health, IncidentRow, ScreenState, ServiceRow, SiteRow, SloRow
+from engine.stream.state import (
+    NO_DATA,
+    Health,
+    IncidentRow,
+    ScreenState,
+    ServiceRow,
+    SiteRow,
+    SloRow,
+    TrendRow,
+)
 
 WARN_SHARE = 0.02
 """The share of failed requests from which a service is no longer healthy."""
@@ -30,6 +39,29 @@ def service_traffic(state: ScreenState, row: ServiceRow) -> ServiceTraffic:
         row.rate if row.rate or row.counts_requests else None,
         errors if row.rate or errors else None,
         row.p95_ms or row.mean_ms or None,
+    )
+
+
+def with_current_interval(trend: TrendRow, state: ScreenState) -> TrendRow:
+    """Return ``trend`` with the service's current figures for the interval that has not ended yet.
+
+    Without them, a chart shows no errors during the first seconds of an incident.
+    """
+    row = state.services.get(trend.service)
+    if row is None or not 0 <= state.at_ms - trend.end_ms < trend.step_ms:
+        return trend
+    rate, errors, _ = service_traffic(state, row)
+    if not errors:
+        return trend
+    return replace(
+        trend,
+        end_ms=trend.end_ms + trend.step_ms,
+        requests_per_minute=(
+            *trend.requests_per_minute,
+            NO_DATA if rate is None else round(60 * rate),
+        ),
+        errors_permille=(*trend.errors_permille, round(1_000 * errors)),
+        latency_ms=(*trend.latency_ms, NO_DATA),
     )
 
 

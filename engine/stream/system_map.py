@@ -147,6 +147,6 @@ def site_note(state: ScreenState, site: SiteRow) -> str:
     parts = (
         site_status(state, site).mute_label,
         "" if site.health is Health.OK else site.detail,
-        f"{site.failed} of {site.requests} requests failed" if site.failed else "",
+        f"{site.failed} of {site.requests} requests failed in 5 min" if site.failed else "",
     )
     return "; ".join(filter(None, parts))

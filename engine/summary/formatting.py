@@ -462,7 +462,7 @@ def name_sites(names: Sequence[str]) -> str:
     return join_with_and([*names[:MAX_SITES_NAMED], *more])
 
 
-def describe_site_outage(account: IncidentSummary) -> str:
+def describe_site_outage(account: IncidentSummary, *, is_total_expected: bool = True) -> str:
     """Describe the outage of sites whose failed visits were not counted; "" if there is none."""
     hidden, down = sites_with_error_page(account.findings), down_site_names(account)
     names = hidden if hidden and account.felt.subject else down
@@ -471,7 +471,7 @@ def describe_site_outage(account: IncidentSummary) -> str:
     verb = in_tense("[are|were]" if names[1:] else "[is|was]", over=account.is_over)
     has_time = account.sites_down_ms and len(down) == 1
     lasted = f" for {format_time_span(account.sites_down_ms)}" if has_time else ""
-    uncounted = "; there is no total of the failed visits"
+    uncounted = "; there is no total of the failed visits" if is_total_expected else ""
     if hidden == names:
         uncounted = ", with an error page that access logs count as a success"
     return f"{name_sites(names)} {verb} down{lasted}{uncounted}"

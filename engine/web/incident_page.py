@@ -16,6 +16,7 @@ from engine.stream.incident_status import (
 from engine.stream.labels import event_label, event_text
 from engine.stream.opinions import ModelOpinion
 from engine.stream.queries import IncidentDetails
+from engine.stream.service_status import with_current_interval
 from engine.stream.state import IncidentRow, ScreenState, TimelineEntry, TrendRow
 from engine.summary.formatting import capitalize_first
 from engine.web.chart import (
@@ -112,6 +113,7 @@ def view_of_row(
     brief = brief_of(row)
     blamed = (it for it in state.changes.values() if it.id in (row.blamed_changes or ()))
     named = dict.fromkeys((row.suspect, row.target, brief.impact_service))
+    trend = state.trends.get(brief.impact_service)
     view = IncidentView(
         f"#{incident_number(row.key)}",
         brief,
@@ -119,7 +121,7 @@ def view_of_row(
         row.closed_ms,
         row,
         timeline,
-        state.trends.get(brief.impact_service),
+        trend if row.closed_ms else trend and with_current_interval(trend, state),
         change_markers(blamed),
         [it for it in named if it and it in state.services],
         row.served_ms,
@@ -253,6 +255,8 @@ def _fix(view: IncidentView, zone: tzinfo | None) -> str:
         + paragraph(it.host and f"Runs on {it.host}", "hint")
         for it in brief.fix
     )
+    if brief.votes and not (steps or brief.proposal or view.closed_ms):
+        steps = paragraph("No fix is proposed.")
     facts = [brief.votes]
     if row is not None and row.needs_approval and not row.closed_ms:
         until = format_time(row.not_after_ms, zone, "%H:%M %Z")

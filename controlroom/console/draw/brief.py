@@ -26,6 +26,7 @@ from engine.stream.incident_status import (
     incident_trend,
     slo_trend,
 )
+from engine.stream.service_status import with_current_interval
 from engine.stream.state import NO_DATA, Health, IncidentRow, ScreenState, TrendRow
 
 LABEL_WIDTH = 9
@@ -221,7 +222,9 @@ def brief_lines(
             room, chart_height = room - grown + chart_height, grown
     chart: list[StyledLine] = []
     if it.trend and chart_height:
-        trend = incident_trend(it.trend, it)
+        trend = incident_trend(
+            it.trend if it.closed_ms else with_current_interval(it.trend, state), it
+        )
         chart = _chart_lines(trend, slo_trend(state, it) or trend, state, width, chart_height, zone)
     later = _labelled(parts[place] for place in sorted(kept - {0}))
     return [*headline, *_labelled(parts[:1]), *chart, *later]

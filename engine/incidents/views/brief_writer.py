@@ -117,7 +117,8 @@ class BriefWriter:
             checks = [
                 it for it in checks if it.removeprefix(f"{suspect.label} ") not in suspect.note
             ]
-            checks.insert(0, f"Status of {suspect.label}: {suspect.note}")
+            is_sentence = suspect.note.startswith(f"{suspect.label} ")
+            checks.insert(0, f"Status of {suspect.label}: " * (not is_sentence) + suspect.note)
         charted = impact_service(summary, machine.manifest, state.trends)
         context = BriefContext(
             now_ms=now_ms,

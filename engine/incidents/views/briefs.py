@@ -192,7 +192,8 @@ def _state(
 def _impact(summary: IncidentSummary, context: BriefContext) -> str:
     impact, losses = describe_impact(summary), describe_losses(summary)
     has_error_page = bool(sites_with_error_page(summary.findings))
-    outage = describe_site_outage(summary) if has_error_page or not impact else ""
+    outage = describe_site_outage(summary, is_total_expected=summary.is_over)
+    outage = outage if has_error_page or not impact else ""
     if summary.is_over:
         felt = summary.felt
         if felt.is_counted and felt.asked and not felt.is_kept:  # The counts include the share.

@@ -144,7 +144,9 @@ class EngineQueries:
         if spec.place:
             return LogPage(empty_reason=f"the log lines of {spec.name} stay on node {spec.place}")
         if spec.name in self._window.checks.delayed:
-            reason = f"the log of {spec.name} stays in its cloud; a walk quotes its first new error"
+            reason = (
+                f"the log of {spec.name} stays in the cloud; an incident quotes its first error"
+            )
             return LogPage(empty_reason=reason)
         if not self._screen.is_log_configured(spec.name):
             reason = f"no log is read for {spec.name}; add a [[log]] section for it to the settings"

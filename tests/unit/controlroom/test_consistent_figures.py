@@ -21,6 +21,7 @@ from engine.stream.state import (
     ServiceRow,
     SloRow,
     TimelineEntry,
+    TrendRow,
 )
 from engine.web.incident_page import PageExtras, incident_page, view_of_row
 from tests.console.briefed_states import quiet, waiting
@@ -84,3 +85,17 @@ def test_the_timeline_has_one_line_for_what_each_agent_reported() -> None:
     )
 
     assert len(short_timeline_lines(entries, None)) == 3
+
+
+def test_the_chart_of_a_new_incident_has_the_errors_of_the_unfinished_interval() -> None:
+    state = waiting()
+    calm = TrendRow(
+        "payments", state.at_ms - 5_000, 10_000, (60,) * 9, (0,) * 9, (5,) * 9, is_probe=False
+    )
+    payments = replace(state.services["payments"], rate=1.0, errors=0.97)
+    state = replace(state, slo=None, trends={"payments": calm}, services={"payments": payments})
+    assert state.incident is not None
+    page = incident_page(view_of_row(state.incident, state, ()), PageExtras(), state.at_ms, UTC)
+
+    assert "payments errors  max 97%" in brief_text(state)
+    assert "peak 97%" in page.parts["primary"]
