@@ -3,11 +3,14 @@
 The painter decides the pixel layout. Every status has a symbol and a word as well as a colour.
 """
 
+import textwrap
 from typing import NamedTuple
 
 from controlroom.shared.incidents import brief_of
 from controlroom.shared.row_accessors import cause_text, plan_title
 from controlroom.shared.user_health import user_facing_health
+from controlroom.window.scene.failing_path import PathHop, cause_word, failing_path
+from controlroom.window.scene.map_objects import kind_and_name
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
 from engine.stream.briefs import SEVERITY_NAMES
@@ -81,15 +84,11 @@ def wrapped(words: str, colour: Colour = INK, most: int = 6, wide: int = 44) -> 
 
 
 def _wrap(words: str, most: int, wide: int) -> list[str]:
-    lines: list[str] = []
-    line = ""
-    for word in cut(words, 400).split(" "):
-        if line and len(line) + 1 + len(word) > wide:
-            lines.append(line)
-            line = word
-        else:
-            line = f"{line} {word}" if line else word
-    lines.append(line)
+    words = cut(words, 400)
+    # Capitals are wider, which matters for the names of variables.
+    wide -= min(wide // 5, sum(len(it) for it in words.split() if it.isupper() and it[8:]) // 3)
+    # A path or a host name is kept whole unless it is longer than a line.
+    lines = textwrap.wrap(words, wide, break_on_hyphens=False) or [""]
     if len(lines) > most:
         lines = [*lines[: most - 1], lines[most - 1] + " …"]
     return lines
@@ -116,24 +115,61 @@ def incident_card(state: ScreenState) -> Card:
         CardText((CardSpan(word, colour),), (CardSpan(since, DIM, mono=True),)),
         *_slo(state),
     ]
-    if cause := cause_sentence(row):
+    if cause := _cause_beyond_headline(row):
         rows += _labelled("cause", cause, 4)
+    rows += path_rows(row, state)
     if row.blamed_changes and row.what_changed:
         rows += _labelled("changed", with_short_paths(row.what_changed[0], 0), 3)
     if row.held and not row.closed_ms:
-        rows.append(
-            CardText((CardSpan("blocked   ", DIM, mono=True), CardSpan(cut(row.held, 40), WARN)))
-        )
+        rows += _labelled("blocked", row.held, 3, WARN)
     rows += _plan(row, state)
     return Card(f"{incident_label(row)}  {cut(row.key, 28)}", tuple(rows), colour)
 
 
-def _labelled(label: str, words: str, most: int) -> list[Row]:
+def _cause_beyond_headline(row: IncidentRow) -> str:
+    """Return the cause, or only how certain it is if the headline already states it."""
+    cause, headline = cause_sentence(row), headline_of(row).lower()
+    status, _, problem = cause.partition(": ")
+    return status if problem and problem.lower().rstrip(".") in headline else cause
+
+
+def _labelled(label: str, words: str, most: int, colour: Colour = INK) -> list[Row]:
     """Return ``words`` on at most the given number of lines, to the right of ``label``."""
     return [
-        CardText((CardSpan(("" if place else label).ljust(10), DIM, mono=True), CardSpan(line)))
+        CardText(
+            (CardSpan(("" if place else label).ljust(10), DIM, mono=True), CardSpan(line, colour))
+        )
         for place, line in enumerate(_wrap(words, most, 36))
     ]
+
+
+def path_rows(row: IncidentRow, state: ScreenState) -> list[Row]:
+    """Return the hops of the failing requests, and the first test along them that has failed."""
+    hops = failing_path(state).hops
+    rows: list[Row] = []
+    for place, hop in enumerate(hops):
+        glyph, word, colour = ("!", "affected", WARN) if hop.is_failing else ("·", "", DIM)
+        if place == len(hops) - 1:
+            glyph, word, colour = "✖", cause_word(row), BAD
+        elif hop.names[0] not in state.services:
+            glyph, word, colour = "·", "entry", DIM
+        label = CardSpan(("    →" if place else "path").ljust(10), DIM, mono=True)
+        for number, line in enumerate(_wrap(_hop_name(hop, state), 2, 25)):
+            mark = CardSpan("  " if number else f"{glyph} ", colour, mono=True)
+            left = (label._replace(text=" " * 10) if number else label, mark, CardSpan(line))
+            rows.append(CardText(left, () if number else (CardSpan(word, colour),)))
+    failed = [it.strip() for it in brief_of(row).request_path if it.strip().startswith("✗")]
+    if failed and not row.closed_ms:
+        rows += _labelled("test", failed[0].replace("✗", "✖", 1), 3)
+    return rows
+
+
+def _hop_name(hop: PathHop, state: ScreenState) -> str:
+    names = (
+        state.services[it].label if it in state.services else kind_and_name(it)[1]
+        for it in hop.names
+    )
+    return (", " if hop.is_failing else " or ").join(names)
 
 
 def headline_of(row: IncidentRow) -> str:
@@ -220,11 +256,13 @@ def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
         return []
     rows: list[Row] = [
         *_labelled("plan", plan_title(row), 3),
-        CardText(
-            (CardSpan("risk      ", DIM, mono=True), CardSpan(f"{cut(row.risk, 8)}, "),
-             CardSpan("affects " + (cut(", ".join(row.blast_radius), 26) or "no other service"), DIM)),
+        *_labelled(
+            "risk", f"{row.risk}, affects {', '.join(row.blast_radius) or 'no other service'}", 2
         ),
-    ]  # fmt: skip
+    ]
+    if row.threshold and state.swarm is not None and not (row.certificate or row.closed_ms):
+        needs = f"{row.threshold} votes, then {state.swarm.quorum} signatures"
+        rows += _labelled("needs", needs, 1)
     if row.threshold:
         total = state.swarm.n if state.swarm is not None else max(row.threshold, row.accepts)
         against = f", {row.rejects} against" if row.rejects else ""
@@ -232,7 +270,7 @@ def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
         glyph = "✓ " if enough else ""
         said = f"{glyph}{row.accepts} of {total}{against}"
         colour = OK if enough else KINDS["commit"].colour
-        rows.append(Bar("accepts", row.accepts, total, row.threshold, colour, said))
+        rows.append(Bar("votes in favour", row.accepts, total, row.threshold, colour, said))
     if row.certificate:
         rows.append(
             CardText(
@@ -311,6 +349,7 @@ def legend_card(frame: SceneFrame) -> Card:
     kinds.append(CardText((CardSpan("? ", DIM), CardSpan("missed by this agent only", DIM))))
     kinds.append(CardText((CardSpan("◷ ", WARN), CardSpan("in transit for 250 ms or more", DIM))))
     kinds.append(CardText((CardSpan("≠ ", WARN), CardSpan("two conflicting messages", DIM))))
+    kinds.append(CardText((CardSpan("→ ", BAD), CardSpan("path of the failing requests", DIM))))
     kinds.append(text("  ".join(f"{it.glyph} {it.word}" for it in HEALTH.values()), DIM))
     return Card("LEGEND", (*kinds, *aggregated_rows(frame)))
 
@@ -323,25 +362,28 @@ def aggregated_rows(frame: SceneFrame) -> list[Row]:
     ]
 
 
-def notice_rows(state: ScreenState) -> tuple[Row, ...]:
-    """Return the notices that need the user's attention, most urgent first."""
+def notice_rows(state: ScreenState, wide: int = 64, approval: str = "") -> tuple[Row, ...]:
+    """Return the notices that need attention, most urgent first, in lines of ``wide`` characters.
+
+    ``approval`` replaces the request to approve the displayed plan, which names the console's key.
+    """
+    request = state.incident.approval_notice if approval and state.incident else None
     rows: list[Row] = []
     if state.swarm is not None and state.swarm.frozen:
         rows.append(text("‖ FROZEN  all automation is stopped", WARN))
     if state.drill is not None and state.drill.running:
-        rows.append(text(f"⚡ drill running  {state.drill.text}".rstrip(), KINDS["prepare"].colour))
+        rows += wrapped(f"⚡ DRILL  {state.drill.text}", KINDS["prepare"].colour, 12, wide)
     for notice in state.notices[:4]:
-        rows += wrapped(f"! {notice}", WARN, most=2, wide=64)
+        rows += wrapped(f"! {approval if notice == request else notice}", WARN, 3, wide)
     for warning in list(state.warnings.values())[:2]:
-        rows += wrapped(f"! warning: {warning.statement}", WARN, most=2, wide=64)
+        rows += wrapped(f"! warning: {warning.statement}", WARN, 3, wide)
     return tuple(rows)
 
 
 def _format_duration(milliseconds: int) -> str:
-    seconds = max(0, milliseconds) / 1000
-    if seconds < 60:
-        return f"{seconds:.1f} s"
-    minutes, rest = divmod(int(seconds), 60)
+    minutes, rest = divmod(max(0, milliseconds) // 1000, 60)
+    if not minutes:
+        return f"{rest} s"
     return f"{minutes} min {rest:02} s" if minutes < 60 else f"{minutes // 60} h {minutes % 60} min"
 
 

@@ -40,6 +40,7 @@ from engine.stream.labels import author_label, event_label, phase_label
 from engine.stream.service_status import service_traffic
 from engine.stream.state import IncidentRow, LinkRow, ScreenState, ServiceRow
 from engine.stream.system_map import site_figures, status_of
+from engine.stream.work import WORK_WORDS, work_in_order, work_note
 
 _VOTES = {"accept": ("✓ accepts", OK), "reject": ("✖ rejects", BAD), "abstain": ("– abstains", DIM)}
 _MAX_AGENT_ENTRIES = 6
@@ -144,15 +145,24 @@ def _service(name: str, state: ScreenState) -> Card | None:
         text(row.label, INK, large=True),
         fact("health", f"{status.glyph} {status.word}", status.colour),
         *_traffic(row, traffic.rate, traffic.errors),
-        fact("release, pid", f"{row.release}, {row.pid or '–'}"),
+        fact("release", row.release or "not reported"),
+        *([fact("pid", str(row.pid))] if row.pid else []),
     ]
     if row.note:
-        rows.append(text(row.note, status.colour))
+        rows += wrapped(row.note, status.colour)
     incidents = [it for it in (state.incident, *state.beside.values()) if it and not it.closed_ms]
     findings = [it.finding for it in incidents if it.finding is not None]
     statements = [it.statement for it in findings if it.service == name]
     statements += [it.statement for it in state.warnings.values() if it.service == name]
     rows += _section("findings", statements)
+    rows += _section(
+        "background work",
+        [
+            f"{HEALTH[it.health].glyph} {it.kind} {it.label}: {work_note(it) or WORK_WORDS[it.health]}"
+            for it in work_in_order(state)
+            if name == it.service or name in it.consumers
+        ],
+    )
     changes = sorted(state.changes.values(), key=lambda it: -it.at_ms)
     rows += _section(
         "recent changes",
@@ -172,6 +182,8 @@ def _service(name: str, state: ScreenState) -> Card | None:
             other = call.caller if title == "called by" else call.callee
             colour = BAD if call.errors >= 0.1 else WARN if call.errors >= 0.02 else INK
             said = f"{call.rate:.0f}/s  {call.errors:.0%} errors"
+            if not (call.rate or call.errors) or call.health is not None:
+                said = f"probe: {call.note}" if call.health is not None else "none counted"
             rows.append(fact(other, said, colour))
     claims = [entry for entry in state.timeline if concerns(entry, name)]
     for entry in reversed(claims[-3:]):
@@ -219,6 +231,8 @@ def _link(row: LinkRow) -> Card:
         # This link is checked by a synthetic probe, so it has no request counts.
         look = HEALTH[row.health]
         return Card("CALL", (title, fact("probe result", f"{look.glyph} {row.note}", look.colour)))
+    if not (row.rate or row.errors):
+        return Card("CALL", (title, fact("requests", "none counted")))
     return Card(
         "CALL", (title, *_traffic(row, row.rate, row.errors)), BAD if row.errors >= 0.1 else None
     )
@@ -343,6 +357,10 @@ def _incident(state: ScreenState) -> Card | None:
         heading("cause"),
         *wrapped(cause_sentence(row) or "unknown", most=6),
     ]
+    if row.brief is not None and row.brief.request_path:
+        rows.append(heading("tests along the request"))
+        for line in row.brief.request_path:
+            rows += wrapped(line.replace("✗", "✖", 1), BAD if "✗" in line[:3] else INK, most=4)
     findings = row.brief.evidence if row.brief is not None else ()
     rows += _section("evidence", findings)
     rows += _section("what changed", [with_short_paths(it) for it in row.what_changed or ()])
@@ -372,7 +390,8 @@ def _fix_rows(row: IncidentRow) -> list[Row]:
     for step in row.brief.fix:
         rows += wrapped(step.text, most=3)
         if step.command:
-            rows += wrapped(f"{step.host}$ {step.command}", DIM, most=4)
+            prompt = f"on {step.host}:" if " " in step.host else f"{step.host}$"
+            rows += wrapped(f"{prompt} {step.command}", DIM, most=4)
     return rows + [it for words in row.brief.warnings for it in wrapped(f"! {words}", WARN, most=3)]
 
 

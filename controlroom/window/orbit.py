@@ -69,6 +69,8 @@ class Orbit:
         self._reach = 5.2
         self.covered = 0.0
         """Fraction of the view's height that an overlay covers at the bottom. The overview avoids it."""
+        self.shift = 0.0
+        """Fraction of the view's width by which the overview moves the scene to the right."""
 
     # --- user input -------------------------------------------------------------------------------
 
@@ -162,7 +164,8 @@ class Orbit:
         return camera_looking_at(pose.place, pose.goal, max(1, width), max(1, height))
 
     def _all(self, width: int, height: int, reach: float) -> Pose:
-        return pose_above_overlay(_overview_pose(width, height, reach), self.covered)
+        pose = pose_above_overlay(_overview_pose(width, height, reach), self.covered)
+        return _shifted(pose, self.shift, width / max(1, height)) if self.shift else pose
 
     def _fly(self, pose: Pose, now_s: float) -> None:
         self._from, self._to, self._since_s = self.pose(now_s), pose, now_s
@@ -202,6 +205,15 @@ def pose_above_overlay(pose: Pose, covered: float) -> Pose:
         y + back * math.sin(pose.azimuth),
         z - down * math.cos(pose.elevation),
     )
+    return pose._replace(distance=distance, goal=goal)
+
+
+def _shifted(pose: Pose, share: float, aspect: float) -> Pose:
+    """Return a pose that shows the scene smaller, and a share of the view's width to the right."""
+    distance = pose.distance / (1.0 - share)
+    left = 2 * share * aspect * distance * math.tan(math.radians(ANGLE_DEG) / 2)
+    x, y, z = pose.goal
+    goal = (x + left * math.sin(pose.azimuth), y - left * math.cos(pose.azimuth), z)
     return pose._replace(distance=distance, goal=goal)
 
 

@@ -97,6 +97,10 @@ class Drawer(QFrame):
         """The displayed details of the selected object."""
         return self._card.card
 
+    def key_of(self, action: str) -> str:
+        """Return the key for an operator command, or an empty string in a replay."""
+        return "" if self._replayed else self._keys.get(action, "")
+
     def button(self, action: str) -> QPushButton:
         """Return the button for the given operator command."""
         return self._buttons[action]

@@ -10,12 +10,13 @@ from controlroom.window.qt.fonts import CAPTION, SMALL, TITLE, font
 from controlroom.window.qt.painting import ScratchPixmap, qcolor
 from controlroom.window.scene.palette import DIM, INK, Colour
 
-TOAST_MS = 4_000
+TOAST_MS, TOAST_MS_PER_CHAR, MAX_TOAST_MS = 4_000, 55, 15_000
+TOAST_WIDTH = 720
 CAPTION_HEIGHT = 132
 
 
 class Toast(QLabel):
-    """A one-line message that disappears after a few seconds."""
+    """A message that disappears when there has been time to read it."""
 
     def __init__(self, parent: QWidget) -> None:
         super().__init__(parent)
@@ -30,13 +31,18 @@ class Toast(QLabel):
     def say(self, words: str, *, good: bool = True) -> None:
         """Show a success or error message for a few seconds."""
         self.setText(f"{'✓' if good else '✖'}  {words}")
+        self.setWordWrap(False)
         self.adjustSize()
         parent = self.parentWidget()
         if parent is not None:
-            self.move((parent.width() - self.width()) // 2, parent.height() - 120)
+            width = min(TOAST_WIDTH, parent.width() - 32)
+            if self.width() > width:
+                self.setWordWrap(True)
+                self.resize(width, self.heightForWidth(width))
+            self.move((parent.width() - self.width()) // 2, parent.height() - 66 - self.height())
         self.show()
         self.raise_()
-        self._leaving.start(TOAST_MS)
+        self._leaving.start(min(MAX_TOAST_MS, max(TOAST_MS, TOAST_MS_PER_CHAR * len(words))))
 
 
 class CaptionStrip(QWidget):

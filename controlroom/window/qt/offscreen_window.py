@@ -101,7 +101,9 @@ class OffscreenWindow:
         if not self._framed:
             # The camera needs one frame to learn the size of the ring of agents, and then flies to
             # fit it.
-            self._session.frame(now_s - CAMERA_SETTLE_S, width, height)
+            first, _ = self._session.frame(now_s - CAMERA_SETTLE_S, width, height)
+            if not self.panels.presenting:
+                self.panels.refresh(first, now_s - CAMERA_SETTLE_S)
             self._session.frame(now_s - CAMERA_SETTLE_S, width, height)
             self._framed = True
         return self._session.frame(now_s, width, height)

@@ -220,7 +220,7 @@ def _render_label(label: Label, ratio: float, sheet: ScratchPixmap) -> QPixmap:
     def paint(painter: QPainter) -> None:
         painter.setRenderHint(QPainter.RenderHint.Antialiasing)
         painter.setPen(Qt.PenStyle.NoPen)
-        painter.setBrush(QColor(4, 8, 18, 150))
+        painter.setBrush(QColor(4, 8, 18, 195))
         painter.drawRoundedRect(QRectF(0, 0, wide + 2 * _LABEL_PAD, high), 5, 5)
         for words, chosen, colour, base in (
             (label.title, title, label.colour, 14.0),

@@ -11,13 +11,19 @@ from controlroom.window.qt.deploy_drawer import DeployDrawer
 from controlroom.window.qt.drawer import DRAWER_WIDTH, Drawer
 from controlroom.window.qt.notes import CAPTION_HEIGHT, CaptionStrip, stale_card, waiting_card
 from controlroom.window.qt.overlay import CardPanel
+from controlroom.window.qt.painting import PAD
 from controlroom.window.qt.transport_bar import HEIGHT, TransportBar, TransportBarState
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.session import Session
 from controlroom.window.transport import Mode
 
 EDGE = 16
-INCIDENT_WIDTH, AGENTS_WIDTH, LEGEND_WIDTH, NOTICE_WIDTH = 336, 268, 292, 470
+INCIDENT_WIDTH, AGENTS_WIDTH, LEGEND_WIDTH, NOTICE_WIDTH = 336, 268, 292, 620
+SITES_SHIFT = 0.11
+"""The share of the width by which the scene moves, so that the incident's card covers no site."""
+MIN_NOTICE_WIDTH = 240
+CHAR_WIDTH = 6.5
+"""A width in pixels that the average character of a line of body text does not exceed."""
 MAX_COVERED_FRACTION = 0.3
 """Maximum fraction of the view's height reserved for captions. In a short window they may cover more."""
 NARROW, NARROWEST = 900, 560
@@ -73,10 +79,7 @@ class Panels:
         self.incident.move(EDGE, EDGE)
         self.council.move(free - AGENTS_WIDTH - EDGE, EDGE)
         self.legend.move(EDGE, bottom - 12 - self.legend.height())
-        left = EDGE + INCIDENT_WIDTH + 12
-        right = free - AGENTS_WIDTH - EDGE - 12
-        notice = min(NOTICE_WIDTH, max(240, right - left))
-        self.notices.move((left + right - notice) // 2, EDGE)
+        self.notices.move(self._notice_box.topLeft())
         self.caption.setGeometry(0, bottom - CAPTION_HEIGHT - 4, free, CAPTION_HEIGHT)
         seen = QRect(0, 0, free, bottom - 10)
         share = min(MAX_COVERED_FRACTION, CAPTION_HEIGHT / max(1, seen.height()))
@@ -128,7 +131,7 @@ class Panels:
             thing = self._session.choice.thing
             kind, _, number = thing.partition(":")
             sent = self._session.message(int(number)) if kind == "message" else None
-            self.drawer.inspect(details(thing, frame, sent) if thing else None)
+            self.drawer.inspect(details(thing or "incident", frame, sent))
         if self.deploys.isVisible():
             self.deploys.show_state(store.live)
 
@@ -149,6 +152,16 @@ class Panels:
         return self._ground.width() - (DRAWER_WIDTH if opened else 0)
 
     @property
+    def _notice_box(self) -> QRect:
+        """The place of the notices: between the panels, or below the incident if that is too narrow."""
+        left = EDGE if self.incident.isHidden() else EDGE + INCIDENT_WIDTH + 12
+        right = self._free - EDGE - (0 if self.council.isHidden() else AGENTS_WIDTH + 12)
+        if right - left < MIN_NOTICE_WIDTH and not self.incident.isHidden():
+            return QRect(EDGE, self.incident.geometry().bottom() + 12, INCIDENT_WIDTH, 1)
+        width = min(NOTICE_WIDTH, max(MIN_NOTICE_WIDTH, right - left))
+        return QRect((left + right - width) // 2, EDGE, width, 1)
+
+    @property
     def _is_wide(self) -> bool:
         return self._free >= NARROW
 
@@ -157,6 +170,7 @@ class Panels:
         if self.presenting:
             self._tell(frame, now_s)
         shown = self._free >= NARROWEST and not self.presenting
+        self._session.orbit.shift = SITES_SHIFT if shown and frame.state.sites else 0.0
         self._show(self.incident, incident_card(frame.state) if shown else None)
 
     def _say_council(self, frame: SceneFrame, _now_s: float) -> None:
@@ -166,7 +180,7 @@ class Panels:
     def _say_notices(self, frame: SceneFrame, now_s: float) -> None:
         legend = self.legend_wanted and self._is_wide and not self.presenting
         self._show(self.legend, legend_card(frame) if legend else None)
-        self._show(self.notices, self._notice(frame, now_s))
+        self._show(self.notices, self._notice(frame, now_s), self._notice_box.width())
 
     def _tell(self, frame: SceneFrame, now_s: float) -> None:
         """Show the current caption of presentation mode.
@@ -197,11 +211,15 @@ class Panels:
             return stale_card(
                 store.reason or "no update from the engine", store.age_ns(now_ns) / 1e9, retry_s
             )
-        rows = notice_rows(frame.state)
+        approval = "The fix waits for approval."
+        if key := self.drawer.key_of("approve"):
+            approval += f" Press {key} to review and approve it, or {self.drawer.key_of('refuse')} to reject it."
+        wide = int((self._notice_box.width() - 2 * PAD) / CHAR_WIDTH)
+        rows = notice_rows(frame.state, wide, approval)
         return Card("", rows) if rows else None
 
     @staticmethod
-    def _show(panel: CardPanel, card: Card | None) -> None:
-        panel.show_card(card)
+    def _show(panel: CardPanel, card: Card | None, width: int | None = None) -> None:
+        panel.show_card(card, width)
         if card is not None and panel.isHidden():
             panel.show()

@@ -68,6 +68,13 @@ class PointBuffer:
         self.directions[rows] = directions
         self.count += len(places)
 
+    def extend(self, other: "PointBuffer") -> None:
+        """Append the points of another buffer."""
+        if other.count:
+            rows = slice(other.count)
+            columns = other.places[rows], other.colours[rows], other.sizes[rows]
+            self.put(*columns, other.shapes[rows], other.directions[rows])
+
     def end(self) -> None:
         """Finish filling the point buffer for this frame, and hide points left over from the last frame."""
         self.version += bool(self.count or self._last)

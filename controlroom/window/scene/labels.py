@@ -11,6 +11,7 @@ from controlroom.window.scene.agent_ring import HEIGHT
 from controlroom.window.scene.buffers import Floats, lifted
 from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.comets import LATE_MS
+from controlroom.window.scene.failing_path import cause_word
 from controlroom.window.scene.fixed_objects import GAUGE_BODY, GAUGES
 from controlroom.window.scene.hosts import host_labels
 from controlroom.window.scene.incident import ACTUATOR, CENTRE
@@ -39,6 +40,7 @@ from controlroom.window.scene.palette import (
     Colour,
 )
 from engine.stream.labels import phase_label
+from engine.stream.service_status import incident_note
 from engine.stream.state import AgentRow, Health, NodeRole, ServiceRow
 from engine.stream.system_map import status_of
 
@@ -50,6 +52,9 @@ CENTRAL = 1.6
 """Horizontal distance from the scene's centre within which an object counts as centred."""
 _MAX_NOTES = 4
 _BESIDE = (LabelSide.RIGHT, LabelSide.LEFT)
+_UPRIGHT = (LabelSide.BELOW, LabelSide.ABOVE)
+CROWDED = 2.9
+"""The distance between two services of a column below which no label fits between them."""
 
 
 def labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
@@ -230,6 +235,9 @@ def _contradictions(frame: SceneFrame) -> list[Label]:
 def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     found = []
     floor = frame.ground
+    # A label below a service would cover the next one in a crowded column.
+    ahead = floor.places[:, None, :2] - floor.places[None, :, :2]
+    is_crowded = ((abs(ahead[..., 0]) < 1.0) & (abs(ahead[..., 1]) < CROWDED)).sum(axis=1) > 1
     for i, name in enumerate(floor.names):
         row = frame.state.services.get(name)
         anchor, reach = _tuple(floor.places[i]), 0.82 * floor.size
@@ -257,6 +265,7 @@ def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
         title = (row.service or name) if well else f"{status.glyph} {row.label}"
         colour = INK if well else status.colour
         sub = _service_subtitle(row)
+        beside = is_crowded[i] and not floor.hosts
         found.append(
             Label(
                 f"service:{name}",
@@ -265,12 +274,28 @@ def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
                 sub,
                 colour,
                 6 if well else 3,
-                (LabelSide.BELOW, LabelSide.ABOVE, *(_BESIDE if floor.hosts else ())),
+                (*_BESIDE, *_UPRIGHT) if beside else (*_UPRIGHT, *_BESIDE),
                 DIM,
-                reach,
+                1.4 * reach if beside else reach,
             )
         )
-    return found
+    return [_on_path(frame, it) for it in found] if frame.path.hops else found
+
+
+def _on_path(frame: SceneFrame, label: Label) -> Label:
+    """Give a label on the failing path precedence, and mark that of the cause."""
+    name, row = label.id.partition(":")[2], frame.state.incident
+    if row is None or not any(name in it.names for it in frame.path.hops):
+        return label
+    label = label._replace(
+        priority=2, sides=tuple(dict.fromkeys((*label.sides, *_UPRIGHT, *_BESIDE)))
+    )
+    if name != frame.path.cause:
+        return label
+    service = frame.state.services.get(name)
+    title = f"✖ {service.label if service else kind_and_name(name)[1]} · {cause_word(row)}"
+    sub = "" if label.sub == incident_note(row, name) else label.sub
+    return label._replace(title=title, sub=sub, colour=BAD, priority=0)
 
 
 def _map_label(
@@ -335,10 +360,10 @@ def _incident(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
                 )
             )
         elif it.threshold and it.acted_s == NEVER and it.closed_s == NEVER:
-            against = f" · ✖ {it.rejects} reject" if it.rejects else ""
-            sub = f"✓ {it.accepts} accept{against} · {it.threshold} needed"
+            against = f" · ✖ {it.rejects} against" if it.rejects else ""
+            sub = f"✓ {it.accepts} of {it.members} in favour{against}"
             if it.signatures:
-                sub = f"▣ {len(it.signatures)} signatures, {it.quorum} needed"
+                sub = f"▣ {len(it.signatures)} of {it.members} have signed"
             title = _short(plan_title(row)) or "a plan"
             found.append(
                 Label(
@@ -391,7 +416,7 @@ def _acted(it: IncidentTiming) -> tuple[str, Colour]:
 
 
 def _short(text: str) -> str:
-    return text[:48]
+    return text if len(text) <= 48 else text[:47] + "…"
 
 
 def _notes(frame: SceneFrame) -> list[Label]:

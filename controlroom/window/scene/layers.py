@@ -13,6 +13,7 @@ from controlroom.window.scene.agent_ring import Seats
 from controlroom.window.scene.bands import ArcTable, Bands
 from controlroom.window.scene.buffers import CurveBuffer, Floats, PointBuffer, RibbonBuffer
 from controlroom.window.scene.camera import SceneCamera
+from controlroom.window.scene.failing_path import NO_PATH, FailingPath, failing_path
 from controlroom.window.scene.fleet import FleetLayout, lay_out_fleet
 from controlroom.window.scene.hosts import draw_hosts, services_by_host
 from controlroom.window.scene.map_objects import FloorRows, floor_rows
@@ -21,6 +22,8 @@ from engine.stream.state import ScreenState
 
 DIMMED_OPACITY = 0.14
 """Opacity factor of objects that are not in focus."""
+OFF_PATH_OPACITY = 0.55
+"""Opacity factor of the other links while a failing path is shown."""
 _EMPTY_LAYOUT = lay_out_fleet((), (), CurveBuffer.POINTS)
 _EAST, _NORTH = np.array((1.0, 0.0, 0.0)), np.array((0.0, 1.0, 0.0))
 
@@ -61,7 +64,9 @@ class FleetLayer:
 
     def __init__(self, bodies: PointBuffer, links: CurveBuffer, floor: RibbonBuffer) -> None:
         self._bodies, self._links, self._floor = bodies, links, floor
-        self._crosses = PointBuffer(128)
+        self._crosses = PointBuffer(128 + traffic.MAX_PATH_LINKS)
+        self._glow = PointBuffer(traffic.MAX_PATH_LINKS * traffic.PATH_DOTS)
+        self.path: FailingPath = NO_PATH
         self._bands = Bands()
         self._changed, self._rebuilt = ChangeDetector(), ChangeDetector()
         self._names: tuple[object, ...] = ()
@@ -80,15 +85,21 @@ class FleetLayer:
             focus,
             state.nodes,
             state.hosts,
+            state.incident,
+            state.beside,
         ):
             return
         rows = floor_rows(state)
         self._stand(rows, services_by_host(state))
         plan = self.plan
         dim = np.array([dim_of(focus, f"link:{a}>{b}") for a, b in plan.links])
+        self.path = failing_path(state)
+        if self.path.links and not focus:
+            dim *= [1.0 if it in self.path.links else OFF_PATH_OPACITY for it in plan.links]
         self.beads = traffic.beads(plan, rows.links, dim)
-        for buffer in (self._bodies, self._links, self._floor, self._crosses):
+        for buffer in (self._bodies, self._links, self._floor, self._crosses, self._glow):
             buffer.begin()
+        traffic.draw_path(plan, self.path.links, self._glow, self._crosses, dim)
         traffic.draw_links(plan, rows.links, self._links, dim)
         draw_hosts(plan, state, self._bands)
         callers = {caller for caller, _ in plan.links}
@@ -109,11 +120,8 @@ class FleetLayer:
 
     def draw(self, t_s: float, splats: PointBuffer, heads: PointBuffer, *, still: bool) -> None:
         """Draw the per-frame parts: the moving traffic and the markers above the services."""
-        some = slice(self._crosses.count)
-        crosses = self._crosses
-        heads.put(
-            crosses.places[some], crosses.colours[some], crosses.sizes[some], crosses.shapes[some]
-        )
+        heads.extend(self._crosses)
+        splats.extend(self._glow)
         traffic.draw(self.plan, self.beads, t_s, splats, heads, still=still)
 
 

@@ -43,6 +43,8 @@ def floor_rows(state: ScreenState) -> FloorRows:
     for site in sites:
         requests = site.requests or 0
         errors = 1.0 if site.health is Health.BROKEN else site.failed / max(1, requests)
+        if site.health is Health.OK and (proxy := state.services.get(site.proxy)) is not None:
+            errors = min(errors, proxy.errors)  # The site's count includes failures that are over.
         calls.append((f"site:{site.name}", site.proxy, requests / (60 * TRAFFIC_MINUTES), errors))
     links = {}
     for caller, name, rate, errors in sorted(calls):

@@ -17,6 +17,7 @@ from controlroom.window.scene.agent_ring import RingAnimation, Seats, agent_posi
 from controlroom.window.scene.bands import Bands
 from controlroom.window.scene.buffers import CurveBuffer, Floats, PointBuffer, RibbonBuffer, lifted
 from controlroom.window.scene.camera import SceneCamera
+from controlroom.window.scene.failing_path import NO_PATH, FailingPath
 from controlroom.window.scene.fleet import MAX_LINKS, FleetLayout
 from controlroom.window.scene.incident_timing import IncidentTiming, compute_incident_timing
 from controlroom.window.scene.layers import (
@@ -86,6 +87,7 @@ class SceneFrame(NamedTuple):
     """Counts of aggregated or omitted items, by description, for display in the legend."""
     drilled: str = ""
     """Always empty, and kept for compatibility. No engine reports a drill's target service."""
+    path: FailingPath = NO_PATH
 
 
 class SceneModel:
@@ -208,6 +210,7 @@ class SceneModel:
             t_s, state, plan, at, outside, self._fleet.plan, it, counted, rows, heads,
             self._wells(state), self._turns.turning(t_s), self._messages.reasons,
             self._messages.lacks, self._messages.contradictions, self._folded(rows, state),
+            path=self._fleet.path,
         )  # fmt: skip
 
     def _sit(self, t_s: float) -> tuple[Floats, Floats, float]:

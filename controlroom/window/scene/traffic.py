@@ -6,7 +6,7 @@ error rate. The legend explains this.
 """
 
 import math
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 import numpy as np
@@ -22,13 +22,16 @@ from controlroom.window.scene.buffers import (
 )
 from controlroom.window.scene.comets import CROSS
 from controlroom.window.scene.fleet import FleetLayout
-from controlroom.window.scene.palette import BAD, LINE, WARN
+from controlroom.window.scene.palette import BAD, INK, LINE, WARN
 from engine.stream.state import LinkRow
 
 MAX_BEADS_PER_LINK = 18
 TOTAL_BEADS = 1_200
 BEAD = 0.052
 BROKEN_BEAD = 0.105
+MAX_PATH_LINKS, PATH_DOTS = 16, 64
+ARROW = 8
+"""Index into ``shapes.heads``."""
 _BEAD_COLOUR = (132, 178, 240)
 
 
@@ -128,6 +131,26 @@ def draw_links(
         ]
     )
     lines.put(plan.curves, colours[:, None])
+
+
+def draw_path(
+    plan: FleetLayout,
+    calls: Collection[tuple[str, str]],
+    splats: PointBuffer,
+    heads: PointBuffer,
+    dim: Floats,
+) -> None:
+    """Draw the links of a failing path as wide, glowing lines with an arrow towards the cause."""
+    u = np.linspace(0.0, 1.0, PATH_DOTS)
+    for row in [i for i, it in enumerate(plan.links) if it in calls][:MAX_PATH_LINKS]:
+        places = _points_on_links(plan, np.full(PATH_DOTS, row), u)
+        # The dots add up, so those of a short link must be fainter.
+        length = float(np.linalg.norm(places[-1] - places[0]))
+        splats.put(places, rgba(BAD, min(0.7, 0.13 * length) * float(dim[row])), 0.085)
+        middle = PATH_DOTS // 2
+        direction = places[middle + 1] - places[middle - 1]
+        if dim[row] == 1.0:
+            heads.put(places[middle][None], rgba(INK, 1.0), 0.27, ARROW, direction)
 
 
 def _weight(row: LinkRow | None) -> float:
