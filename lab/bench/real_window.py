@@ -25,6 +25,8 @@ __all__ = ["real_window"]
 LEAK_TEST_FRAMES = 10_000
 COUNTED = 300
 SPEED_S = 12
+MIN_FPS = 57.0
+"""The aim without rendering: 60 frames a second, of which 5 % may be late."""
 STARTS = 3
 """Number of startups. The first has a cold file cache and the others are warm."""
 MEMORY_TOLERANCE_MIB = 4.0
@@ -67,6 +69,7 @@ def _all(tell: ProgressReporter, sitting: BenchSession, screen: Mapping[str, str
     return [
         *_pacing_figures(pace),
         *_leak_figures(lasting),
+        _speed_without_rendering(pace),
         *(sitting.against(figure, by_clock=True) for figure in timed),
     ]
 
@@ -100,6 +103,14 @@ def _leak_figures(found: WindowFrameStats) -> list[Figure]:
             {"frames": found.many},
         ),
     ]  # fmt: skip
+
+
+def _speed_without_rendering(found: WindowFrameStats) -> Figure:
+    """Return the frame rate that the CPU's share of the work allows. The window's limit is 60."""
+    fps, empty = (1000 / float(np.mean(it)) for it in (found.live_ms, found.empty_ms))
+    name = "frames per second, without rendering, quality low, 5 agents"
+    beside = {"empty window": round(empty, 1), "load": os.getloadavg()[0]}
+    return Figure(name, round(fps, 1), "fps", MIN_FPS, "higher", fps >= MIN_FPS, beside)
 
 
 def _speed(found: WindowFrameStats) -> Figure:
