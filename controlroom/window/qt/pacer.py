@@ -2,6 +2,9 @@
 
 The next frame is drawn when the previous one is on screen, but at most 60 times a second. Without
 this limit, a display without vsync would get hundreds of frames per second.
+
+The time to compute a frame varies a lot. It is therefore computed early and drawn when it is due,
+so that this variation does not reach the screen.
 """
 
 import time
@@ -25,10 +28,12 @@ class FramePacer(QObject):
         owner: The Qt parent object.
         shown: Signal that is emitted when a frame is on screen.
         draw: Renders the next frame and schedules it for display.
+        prepare: Computes the next frame. It is called as soon as the previous one is on screen.
     """
 
     def __init__(
         self, owner: QObject, shown: SignalInstance, draw: Callable[[], None],
+        prepare: Callable[[], None] | None = None,
     ) -> None:  # fmt: skip
         super().__init__(owner)
         self.frame_s = FRAME_S
@@ -37,6 +42,7 @@ class FramePacer(QObject):
         self.intervals: deque[float] = deque(maxlen=MAX_INTERVALS)
         """Seconds between the most recent buffer swaps."""
         self._draw = draw
+        self._prepare = prepare
         self._swapped_s = 0.0
         self._begun_s = 0.0
         self.stopped = False
@@ -60,9 +66,18 @@ class FramePacer(QObject):
         self._due.stop()
 
     def _begin(self) -> None:
-        if not self.stopped:
-            self._begun_s = time.perf_counter()
-            self._draw()
+        if self.stopped:
+            return
+        left_s = 0.0
+        if self._prepare is not None:
+            self._prepare()
+            left_s = max(0.0, self._begun_s + self.frame_s - time.perf_counter())
+        self._begun_s = time.perf_counter() + left_s
+        if left_s:
+            # Block, as a buffer swap with vsync does. The event loop would paint the changed
+            # labels and panels at once, over the previous frame.
+            time.sleep(left_s)
+        self._draw()
 
     def _after_swap(self) -> None:
         now_s = time.perf_counter()
@@ -72,7 +87,7 @@ class FramePacer(QObject):
         self.frames += 1
         if self.stopped or self._due.isActive():
             return
-        left_s = self._begun_s + self.frame_s - now_s
+        left_s = 0.0 if self._prepare is not None else self._begun_s + self.frame_s - now_s
         self._due.start(max(0, round(left_s * 1000)) if left_s > EARLY_S else 0)
 
     def _wake(self) -> None:

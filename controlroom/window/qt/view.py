@@ -48,7 +48,8 @@ class SceneView(QWidget):
         made.setFocusPolicy(Qt.FocusPolicy.NoFocus)
         self._widget: QWidget = made
         self.canvas: Canvas = made
-        self.pacer = FramePacer(self, self.canvas.shown, self._draw)
+        self.pacer = FramePacer(self, self.canvas.shown, self._draw, self._prepare)
+        self._eye: SceneCamera | None = None
         self._pressed: QPointF | None = None
         self._dragged: QPointF | None = None
         self.setMouseTracking(True)
@@ -79,9 +80,12 @@ class SceneView(QWidget):
         self.stop()
         self.canvas.give_back()
 
+    def _prepare(self) -> None:
+        self._eye = self._make_frame(max(1, self.width()), max(1, self.height()))
+
     def _draw(self) -> None:
-        eye = self._make_frame(max(1, self.width()), max(1, self.height()))
-        self.canvas.show_frame(eye)
+        assert self._eye is not None
+        self.canvas.show_frame(self._eye)
         self.drawn.emit()
 
     def resizeEvent(self, event: QResizeEvent) -> None:
