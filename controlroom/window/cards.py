@@ -108,11 +108,9 @@ def incident_card(state: ScreenState) -> Card:
     row = state.incident
     if row is None:
         return Card("INCIDENT", (*_no_incident_rows(state), *_slo(state)))
-    word, colour = _status(row)
-    since = f"{'took' if row.closed_ms else 'for'} {duration_label(row, state.at_ms)}"
     rows: list[Row] = [
         *headline_rows(row),
-        CardText((CardSpan(word, colour),), (CardSpan(since, DIM, mono=True),)),
+        status_row(row, state),
         *_slo(state),
     ]
     if cause := _cause_beyond_headline(row):
@@ -123,7 +121,13 @@ def incident_card(state: ScreenState) -> Card:
     if row.held and not row.closed_ms:
         rows += _labelled("blocked", row.held, 3, WARN)
     rows += _plan(row, state)
-    return Card(f"{incident_label(row)}  {cut(row.key, 28)}", tuple(rows), colour)
+    return Card(f"{incident_label(row)}  {cut(row.key, 28)}", tuple(rows), _status(row)[1])
+
+
+def status_row(row: IncidentRow, state: ScreenState) -> CardText:
+    """Return the incident's state and its duration."""
+    since = f"{'took' if row.closed_ms else 'for'} {duration_label(row, state.at_ms)}"
+    return CardText((CardSpan(*_status(row)),), (CardSpan(since, DIM, mono=True),))
 
 
 def _cause_beyond_headline(row: IncidentRow) -> str:

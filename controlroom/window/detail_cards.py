@@ -14,6 +14,8 @@ from controlroom.window.cards import (
     cut,
     headline_rows,
     incident_label,
+    path_rows,
+    status_row,
     text,
     votes_bar,
     wrapped,
@@ -347,6 +349,10 @@ def _incident(state: ScreenState) -> Card | None:
         return None
     rows: list[Row] = [
         *headline_rows(row),
+        status_row(row, state),
+        *(wrapped(row.brief.impact) if row.brief is not None and row.brief.impact else ()),
+        *path_rows(row, state),
+        *(wrapped(f"! {row.held}", WARN) if row.held and not row.closed_ms else ()),
         fact("incident", row.key),
         fact("attempt, version", f"{row.attempt}, {row.version}"),
         heading("plan"),
@@ -388,16 +394,18 @@ def _fix_rows(row: IncidentRow) -> list[Row]:
         return wrapped(row.plan or "none yet")
     rows: list[Row] = []
     for step in row.brief.fix:
-        rows += wrapped(step.text, most=3)
+        rows += wrapped(step.text, most=8)
         if step.command:
             prompt = f"on {step.host}:" if " " in step.host else f"{step.host}$"
-            rows += wrapped(f"{prompt} {step.command}", DIM, most=4)
-    return rows + [it for words in row.brief.warnings for it in wrapped(f"! {words}", WARN, most=3)]
+            rows += wrapped(f"{prompt} {step.command}", DIM, most=10)
+    return rows + [
+        it for words in row.brief.warnings for it in wrapped(f"! {words}", WARN, most=10)
+    ]
 
 
 def _section(title: str, texts: Sequence[str]) -> list[Row]:
     """Return a heading and the first few ``texts``, or nothing if there are no texts."""
-    rows = [row for words in texts[:_MAX_SECTION_ITEMS] for row in wrapped(words, most=3)]
+    rows = [row for words in texts[:_MAX_SECTION_ITEMS] for row in wrapped(words, most=6)]
     if len(texts) > _MAX_SECTION_ITEMS:
         rows.append(text(f"and {len(texts) - _MAX_SECTION_ITEMS} more", DIM))
     return [heading(title), *rows] if rows else []

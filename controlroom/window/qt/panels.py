@@ -169,7 +169,10 @@ class Panels:
         self.caption.setVisible(self.presenting)
         if self.presenting:
             self._tell(frame, now_s)
-        shown = self._free >= NARROWEST and not self.presenting
+        is_in_drawer = (
+            self.drawer.isVisible() and frame.state.incident and not self._session.choice.thing
+        )
+        shown = self._free >= NARROWEST and not self.presenting and not is_in_drawer
         self._session.orbit.shift = SITES_SHIFT if shown and frame.state.sites else 0.0
         self._show(self.incident, incident_card(frame.state) if shown else None)
 

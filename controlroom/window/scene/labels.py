@@ -4,6 +4,8 @@ Status text includes a symbol, so that colour is never the only cue. The painter
 and calls ``place_labels`` to position them.
 """
 
+import re
+
 import numpy as np
 
 from controlroom.shared.row_accessors import plan_title
@@ -295,7 +297,9 @@ def _on_path(frame: SceneFrame, label: Label) -> Label:
     service = frame.state.services.get(name)
     title = f"✖ {service.label if service else kind_and_name(name)[1]} · {cause_word(row)}"
     sub = "" if label.sub == incident_note(row, name) else label.sub
-    return label._replace(title=title, sub=sub, colour=BAD, priority=0)
+    # The path arrives from the left.
+    sides = tuple(it for it in label.sides if it is not LabelSide.LEFT)
+    return label._replace(title=title, sub=sub, colour=BAD, priority=0, sides=sides)
 
 
 def _map_label(
@@ -305,11 +309,12 @@ def _map_label(
     kind, name = kind_and_name(key)
     status = status_of(frame.state, kind, name)
     look, is_down = HEALTH[status.health], status.health is Health.BROKEN
+    is_plain = kind == "site" and status.health is Health.OK and not status.mute_label
     return Label(
         f"service:{key}",
         anchor,
         f"{look.glyph} {_short(name)}",
-        " · ".join(filter(None, (kind, status.word, status.mute_label))),
+        "" if is_plain else " · ".join(filter(None, (kind, status.word, status.mute_label))),
         look.colour if is_down else INK,
         2 if is_down else 6,
         (LabelSide.LEFT, LabelSide.RIGHT) if kind == "site" else (LabelSide.BELOW, LabelSide.ABOVE),
@@ -326,7 +331,7 @@ def _service_subtitle(row: ServiceRow) -> str:
         words.append(f"{row.mean_ms or row.p95_ms:.0f} ms")
     if row.role:
         words.append(row.role)
-    return row.note or " · ".join(words)
+    return _short(row.note, 32) or " · ".join(words)
 
 
 # --- the incident ---------------------------------------------------------------------------------
@@ -415,8 +420,12 @@ def _acted(it: IncidentTiming) -> tuple[str, Colour]:
     return "✓ acted", GOLD
 
 
-def _short(text: str) -> str:
-    return text if len(text) <= 48 else text[:47] + "…"
+def _short(text: str, most: int = 40) -> str:
+    """Return ``text``, or if it is too long its first clause or its first words."""
+    if len(text) <= most:
+        return text
+    clause = re.split(r", | \(|; ", text)[0]
+    return clause if len(clause) <= most else text[:most].rsplit(" ", 1)[0] + " …"
 
 
 def _notes(frame: SceneFrame) -> list[Label]:
