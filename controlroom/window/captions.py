@@ -15,7 +15,7 @@ from controlroom.window.scene.palette import BAD, GOLD, INK, KINDS, OK, WARN, Co
 from controlroom.window.timeline import TimelineMark
 from engine.core.installation import COMMAND
 from engine.stream.labels import author_label, closed_label, event_label, status_label
-from engine.stream.state import ScreenState
+from engine.stream.state import Health, ScreenState
 
 DWELL_S = 2.6
 JUMP_S = 20.0
@@ -27,6 +27,7 @@ CATCH_UP_SPEED = 2.0
 MAX_CAPTION_S = 14.0
 """Time after which a caption disappears if no other caption follows."""
 OVERVIEW, AGENTS, SERVICE, ACTUATOR = "overview", "council", "service", "actuator"
+_UNHEALTHY = (Health.WARN, Health.BROKEN)
 
 
 class Caption(NamedTuple):
@@ -121,13 +122,14 @@ class Presenter:
         jumped = t_s < self._t_s - 0.5 or t_s > self._t_s + JUMP_S
         self._t_s = t_s
         if jumped:
-            self._count, self._since_s = due, now_s
+            is_stale = due and t_s - found[due - 1].at_s > MAX_CAPTION_S
+            self._count, self._since_s = due, float("-inf") if is_stale else now_s
         elif self._count < due and now_s - self._since_s >= DWELL_S:
             self._count, self._since_s = self._count + 1, now_s
         waiting = due - self._count
         current = found[self._count - 1] if 0 < self._count <= len(found) else None
         old = now_s - self._since_s > MAX_CAPTION_S and not waiting
-        if current is None or old or (jumped and t_s - current.at_s > MAX_CAPTION_S):
+        if current is None or old:
             return CaptionStatus(_idle(state), waiting, 0.0, self._ahead_s(t_s, found))
         left_s = max(0.0, DWELL_S - (now_s - self._since_s))
         return CaptionStatus(current.caption, waiting, left_s, self._ahead_s(t_s, found))
@@ -178,6 +180,8 @@ def _idle(state: ScreenState) -> Caption:
     if users is not None and users.is_bad:
         return Caption("NOW", "Users are affected", f"{users.asked} is {users.word}", WARN)
     rule = f"{swarm.quorum} of {swarm.n} must agree before anything is changed"
+    if failing := [it.label for it in state.services.values() if it.health in _UNHEALTHY]:
+        return Caption("NOW", "No incident is open", f"Not healthy: {', '.join(failing)}", WARN)
     return Caption("NOW", "All services are healthy", f"{words}. {rule}.", OK)
 
 

@@ -210,7 +210,7 @@ def pose_above_overlay(pose: Pose, covered: float) -> Pose:
 
 def _shifted(pose: Pose, share: float, aspect: float) -> Pose:
     """Return a pose that shows the scene smaller, and a share of the view's width to the right."""
-    distance = pose.distance / (1.0 - share)
+    distance = pose.distance / (1.0 - 1.6 * share)
     left = 2 * share * aspect * distance * math.tan(math.radians(ANGLE_DEG) / 2)
     x, y, z = pose.goal
     goal = (x + left * math.sin(pose.azimuth), y - left * math.cos(pose.azimuth), z)

@@ -19,7 +19,7 @@ from controlroom.window.transport import Mode
 
 EDGE = 16
 INCIDENT_WIDTH, AGENTS_WIDTH, LEGEND_WIDTH, NOTICE_WIDTH = 336, 268, 292, 620
-SITES_SHIFT = 0.11
+SITES_SHIFT = 0.12
 """The share of the width by which the scene moves, so that the incident's card covers no site."""
 MIN_NOTICE_WIDTH = 240
 CHAR_WIDTH = 6.5
