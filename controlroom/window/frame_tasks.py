@@ -43,8 +43,9 @@ class FrameTaskScheduler:
         self._labels_s = float("-inf")
         self._panels_s = float("-inf")
         self._seen_from: object = None
+        self._has_waited = False
 
-    def due(self, now_s: float, seen_from: object) -> FrameTask:
+    def due(self, now_s: float, seen_from: object, *, is_busy: bool = False) -> FrameTask:
         """Return whether this frame must update the labels, the panels, both or neither.
 
         The returned tasks are recorded as done.
@@ -52,7 +53,12 @@ class FrameTaskScheduler:
         Args:
             now_s: The current real time.
             seen_from: The camera position. If it has changed, all labels must be placed again.
+            is_busy: Whether this frame has processed a new state. The tasks then wait for one frame.
         """
+        can_wait = seen_from == self._seen_from and now_s - self._panels_s < MAX_PANEL_DELAY_S
+        self._has_waited = is_busy and can_wait and not self._has_waited
+        if self._has_waited:
+            return FrameTask.NOTHING
         labels = seen_from != self._seen_from or now_s - self._labels_s >= LABELS_S
         waited_s = now_s - self._panels_s
         panels = waited_s >= (MAX_PANEL_DELAY_S if labels else PANELS_S)

@@ -1,6 +1,6 @@
 """Widgets that overlay the scene: labels that track their objects, and status panels."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from PySide6.QtCore import QRect, Qt
 from PySide6.QtGui import QPainter, QPaintEvent, QPixmap, QRegion
@@ -21,7 +21,7 @@ class LabelLayer(QWidget):
         self.setAttribute(Qt.WidgetAttribute.WA_NoSystemBackground)
         self._painter = LabelPainter(self.devicePixelRatioF())
         self._shown: list[PlacedLabel] = []
-        self._drawn: list[tuple[str, int, int, int]] = []
+        self._drawn: list[tuple[object, ...]] = []
 
     @property
     def shown(self) -> Sequence[PlacedLabel]:
@@ -34,15 +34,19 @@ class LabelLayer(QWidget):
         """Display as many of the given labels as fit outside the rectangles that panels cover."""
         taken = [(it.left(), it.top(), it.right(), it.bottom()) for it in covered]
         found = place_labels(wanted, eye, self._painter.measure, taken)
-        drawn = [
-            (f"{it.label.title}\n{it.label.sub}", round(it.x), round(it.y), round(20 * it.opacity))
+        drawn: list[tuple[object, ...]] = [
+            (
+                *(it.label.title, it.label.sub, it.label.colour, it.label.sub_colour),
+                *(round(it.x), round(it.y), round(20 * it.opacity)),
+            )
             for it in found
         ]
         if drawn == self._drawn:
             return
-        region = self._region()
+        same = set(drawn) & set(self._drawn)
+        region = self._region(same)
         self._shown, self._drawn = found, drawn
-        self.update(region.united(self._region()))
+        self.update(region.united(self._region(same)))
 
     def clear(self) -> None:
         """Remove all labels."""
@@ -50,9 +54,11 @@ class LabelLayer(QWidget):
         self._shown, self._drawn = [], []
         self.update(region)
 
-    def _region(self) -> QRegion:
+    def _region(self, unchanged: Collection[object] = ()) -> QRegion:
         region = QRegion()
-        for it in self._shown:
+        for it, look in zip(self._shown, self._drawn, strict=True):
+            if look in unchanged:
+                continue
             width, height = self._painter.measure(it.label)
             left = round(it.x - width / 2)
             box = QRect(left - 1, round(it.y) - 1, round(width) + 3, round(height) + 3)

@@ -2,6 +2,7 @@
 
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 
 from PySide6.QtCore import QPoint, QPointF, QRect, QRectF, QSize, Qt
 from PySide6.QtGui import QColor, QFontMetricsF, QPainter, QPen, QPixmap
@@ -20,8 +21,9 @@ _LABEL_LINE, _SUB_LINE, _LABEL_PAD = 17, 14, 6
 MAX_PIXMAPS = 512
 
 
+@lru_cache(maxsize=256)
 def qcolor(colour: Colour, opacity: float = 1.0) -> QColor:
-    """Convert an RGB tuple to a ``QColor``."""
+    """Convert an RGB tuple to a ``QColor``, which is shared and must not be changed."""
     return QColor(*colour, round(255 * opacity))
 
 
@@ -104,7 +106,14 @@ def _row(painter: QPainter, row: Row, y: float, width: int) -> None:
 
 
 def _width(span: CardSpan, size: int, *, bold: bool) -> float:
-    return QFontMetricsF(font(size, mono=span.mono, bold=bold)).horizontalAdvance(span.text)
+    return _measure(span.text, size, mono=span.mono, bold=bold)[0]
+
+
+@lru_cache(maxsize=2_048)
+def _measure(words: str, size: int, *, mono: bool, bold: bool) -> tuple[float, float]:
+    """Return a text's width, and its font's ascent minus its descent. Most texts recur."""
+    measure = QFontMetricsF(font(size, mono=mono, bold=bold))
+    return measure.horizontalAdvance(words), measure.ascent() - measure.descent()
 
 
 def _line(
@@ -118,13 +127,12 @@ def _line(
     high: int = LINE,
 ) -> None:
     for span in spans:
-        chosen = font(size, mono=span.mono, bold=bold)
-        painter.setFont(chosen)
-        painter.setPen(qcolor(span.colour))
-        measure = QFontMetricsF(chosen)
-        base = y + (high + measure.ascent() - measure.descent()) / 2
-        painter.drawText(QPointF(x, base), span.text)
-        x += measure.horizontalAdvance(span.text)
+        advance, rise = _measure(span.text, size, mono=span.mono, bold=bold)
+        if not span.text.isspace():
+            painter.setFont(font(size, mono=span.mono, bold=bold))
+            painter.setPen(qcolor(span.colour))
+            painter.drawText(QPointF(x, y + (high + rise) / 2), span.text)
+        x += advance
 
 
 def _bar(painter: QPainter, bar: Bar, y: float, width: int) -> None:

@@ -17,7 +17,7 @@ from PySide6.QtGui import (
 from PySide6.QtWidgets import QWidget
 
 from controlroom.window.qt.fonts import BODY, SMALL, font
-from controlroom.window.qt.painting import qcolor
+from controlroom.window.qt.painting import ScratchPixmap, qcolor
 from controlroom.window.scene.incident_timing import NOT_DONE, UNKNOWN
 from controlroom.window.scene.palette import BAD, DIM, GOLD, INK, KINDS, LINE, OK, WARN, Colour
 from controlroom.window.timeline import TimelineMark
@@ -79,6 +79,8 @@ class TransportBar(QWidget):
         self.setCursor(Qt.CursorShape.PointingHandCursor)
         self.setAccessibleName("transport")
         self._painted = QPixmap()
+        self._sheet = ScratchPixmap()
+        self._picture: QPixmap | None = None
         self.painted = 0
         """Number of repaints so far."""
         self._zone = zone
@@ -101,6 +103,8 @@ class TransportBar(QWidget):
         if said != self._said:
             self._said = said
             self.painted += 1
+            self._picture = None
+            self._render()
             self.update()
 
     # --- geometry -----------------------------------------------------------------------------------
@@ -136,9 +140,21 @@ class TransportBar(QWidget):
     # --- painting -----------------------------------------------------------------------------------
 
     def paintEvent(self, _event: QPaintEvent) -> None:
+        """Paint the cached picture of the bar."""
+        picture = self._render()
+        painter = QPainter(self)
+        painter.drawPixmap(0, 0, picture)
+        painter.end()
+
+    def _render(self) -> QPixmap:
+        ratio = self.devicePixelRatioF()
+        if self._picture is None or self._picture.width() != round(self.width() * ratio):
+            self._picture = self._sheet.painted(self.width(), HEIGHT, ratio, self._paint)
+        return self._picture
+
+    def _paint(self, painter: QPainter) -> None:
         """Paint the playback mode, the track, the event marks and the clock."""
         passage = self._passage
-        painter = QPainter(self)
         painter.drawPixmap(0, 0, self._ground())
         painter.setRenderHint(QPainter.RenderHint.Antialiasing)
         if passage is not None:
@@ -152,7 +168,6 @@ class TransportBar(QWidget):
             self._say(painter, right + 98, speed, DIM, mono=True)
             if passage.shown.skipping:
                 self._say(painter, right + 140, "skips", DIM, size=SMALL)
-        painter.end()
 
     def _ground(self) -> QPixmap:
         """Return the bar's background, cached per size because antialiasing it takes 2 ms."""

@@ -67,6 +67,7 @@ class ControlRoomWindow(QMainWindow):
         self._feed = feed
         self._clock_s = clock_s
         self._chores = FrameTaskScheduler()
+        self._state = session.shown
         self._closed = False
         own = {action.id: (keys or {}).get(action.id, action.keys) for action in ACTIONS}
         first = {name: found.split(" ")[0] for name, found in own.items()}
@@ -139,7 +140,8 @@ class ControlRoomWindow(QMainWindow):
         if self._feed is not None:
             self.session.take(*self._feed.take(), now_s)
         frame, eye = self.session.frame(now_s, width, height)
-        chore = self._chores.due(now_s, self.session.orbit.pose(now_s))
+        is_busy, self._state = frame.state is not self._state, frame.state
+        chore = self._chores.due(now_s, self.session.orbit.pose(now_s), is_busy=is_busy)
         if chore.places_labels:
             self.labels.show_labels(labels(frame, eye), eye, self.panels.covered())
         if chore.refreshes_panels:

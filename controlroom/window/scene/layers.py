@@ -15,10 +15,10 @@ from controlroom.window.scene.buffers import CurveBuffer, Floats, PointBuffer, R
 from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.failing_path import NO_PATH, FailingPath, failing_path
 from controlroom.window.scene.fleet import FleetLayout, lay_out_fleet
-from controlroom.window.scene.hosts import draw_hosts, services_by_host
+from controlroom.window.scene.hosts import draw_hosts, host_look, services_by_host
 from controlroom.window.scene.map_objects import FloorRows, floor_rows
 from controlroom.window.scene.votes import RoundTally
-from engine.stream.state import ScreenState
+from engine.stream.state import Health, ScreenState
 
 DIMMED_OPACITY = 0.14
 """Opacity factor of objects that are not in focus."""
@@ -70,6 +70,7 @@ class FleetLayer:
         self._bands = Bands()
         self._changed, self._rebuilt = ChangeDetector(), ChangeDetector()
         self._names: tuple[object, ...] = ()
+        self._looks: tuple[object, ...] = ()
         self.plan: FleetLayout = _EMPTY_LAYOUT
         self.beads = traffic.beads(_EMPTY_LAYOUT, {}, np.zeros(0))
 
@@ -97,10 +98,19 @@ class FleetLayer:
         if self.path.links and not focus:
             dim *= [1.0 if it in self.path.links else OFF_PATH_OPACITY for it in plan.links]
         self.beads = traffic.beads(plan, rows.links, dim)
-        for buffer in (self._bodies, self._links, self._floor, self._crosses, self._glow):
+        self._links.begin()
+        traffic.draw_links(plan, rows.links, self._links, dim)
+        self._links.end()
+        # Most states change only the traffic, which the bodies and their rings do not show.
+        healths = [it.health for it in rows.bodies.values()]
+        hosts = [host_look(state, it.name) for it in plan.hosts]
+        looks = (self._names, healths, hosts, self.path, focus)
+        if looks == self._looks:
+            return
+        self._looks = looks
+        for buffer in (self._bodies, self._floor, self._crosses, self._glow):
             buffer.begin()
         traffic.draw_path(plan, self.path.links, self._glow, self._crosses, dim)
-        traffic.draw_links(plan, rows.links, self._links, dim)
         draw_hosts(plan, state, self._bands)
         callers = {caller for caller, _ in plan.links}
         fixed_objects.services(
@@ -108,7 +118,7 @@ class FleetLayer:
             lambda name: dim_of(focus, name),
         )  # fmt: skip
         self._bands.draw(self._floor, _EAST, _NORTH)
-        for buffer in (self._bodies, self._links, self._floor):
+        for buffer in (self._bodies, self._floor):
             buffer.end()
 
     def _stand(self, rows: FloorRows, hosts: dict[str, tuple[str, ...]]) -> None:
@@ -150,12 +160,17 @@ class AgentLayer:
         self._around: ArcTable = self._bands.keep()
         self._gauges: ArcTable = self._bands.keep()
         self._rings: ArcTable = self._bands.keep()
-        self._armed = ChangeDetector()
+        self._armed, self._reported = ChangeDetector(), ChangeDetector()
+        self._looks: list[tuple[str, Health, bool]] = []
+        """What is drawn of the agents' rows. It stays the same object while that is unchanged."""
 
     def follow(self, sitting: RingPositions, state: ScreenState, focus: frozenset[str]) -> None:
         """Rebuild the agents' geometry if their positions, their state or the highlighted objects changed."""
         plan, at, outside, turn = sitting
-        if not self._seated.by(plan, at, state.agents, focus):
+        if self._reported.by(state.agents):
+            looks = [(it.id, it.health, it.primary) for it in state.agents.values()]
+            self._looks = self._looks if looks == self._looks else looks
+        if not self._seated.by(plan, at, self._looks, focus):
             return
         self._bodies.begin()
         self._kept = fixed_objects.agents(
