@@ -10,6 +10,7 @@ from controlroom.shared.incidents import brief_of
 from controlroom.shared.row_accessors import cause_text, plan_title
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.scene.failing_path import PathHop, cause_word, failing_path
+from controlroom.window.scene.incident_timing import RESOLVED_SHOWN_S
 from controlroom.window.scene.map_objects import kind_and_name
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
@@ -108,6 +109,9 @@ def incident_card(state: ScreenState) -> Card:
     row = state.incident
     if row is None:
         return Card("INCIDENT", (*_no_incident_rows(state), *_slo(state)))
+    if _status(row)[1] == OK and 0 < row.closed_ms < state.at_ms - 1_000 * RESOLVED_SHOWN_S:
+        last = (*_labelled("last", headline_of(row), 3), status_row(row, state))
+        return Card("INCIDENT", (*_no_incident_rows(state), *_slo(state), *last))
     rows: list[Row] = [
         *headline_rows(row),
         status_row(row, state),
@@ -230,11 +234,11 @@ def _slo(state: ScreenState) -> list[Row]:
     slo = state.slo
     if slo is None:
         return _users(state)
-    looks = {Health.OK: ("✓ green", OK), Health.WARN: ("! recent failures", WARN)}
-    word, colour = looks.get(slo_health(slo), ("✖ red", BAD))
+    looks = {Health.OK: ("✓ green", OK), Health.WARN: ("! recovering", WARN)}
+    word, colour = looks.get(slo_health(slo), ("✖ failing now", BAD))
     said = CardText(
         (CardSpan(f"{cut(slo.subject, 16)} SLO ", DIM), CardSpan(word, colour)),
-        (CardSpan(f"{100 * slo.success:.0f}% ok", INK, mono=True),),
+        (CardSpan(f"{1 - slo.success:.0%} failed in 10 s", INK),),
     )
     return [said, Sparkline(slo.history, 120)]
 

@@ -19,10 +19,12 @@ from controlroom.window.transport import Mode
 
 EDGE = 16
 INCIDENT_WIDTH, AGENTS_WIDTH, LEGEND_WIDTH, NOTICE_WIDTH = 336, 268, 292, 620
-SITES_SHIFT = 0.12
-"""The share of the width by which the scene moves, so that the incident's card covers no site."""
+SHIFT, SITES_SHIFT = 0.045, 0.12
+"""The share of the width by which the scene moves, so that the incident's card covers no entry point."""
+GROUP_DELAY_S = 0.05
+"""A group of panels is refreshed for each such period that a frame takes."""
 MIN_NOTICE_WIDTH = 240
-CHAR_WIDTH = 6.5
+CHAR_WIDTH = 6.2
 """A width in pixels that the average character of a line of body text does not exceed."""
 MAX_COVERED_FRACTION = 0.3
 """Maximum fraction of the view's height reserved for captions. In a short window they may cover more."""
@@ -64,6 +66,7 @@ class Panels:
             self._say_incident, self._say_council, self._say_notices, self._say_drawers, self._say_passage,
         )  # fmt: skip
         self._next = 0
+        self._refreshed_s = 0.0
         drawer.hide()
         self.deploys.hide()
         self.legend.hide()
@@ -117,12 +120,16 @@ class Panels:
     def refresh_next(self, frame: SceneFrame, now_s: float) -> None:
         """Refresh one group of panels, a different one on each call.
 
-        Refreshing all panels at once would slow down the frame.
+        Refreshing all panels at once would slow down the frame. If frames are slow anyway, several
+        groups are refreshed, so that the panels do not contradict the scene.
         """
-        self._parts[self._next](frame, now_s)
-        self._next = (self._next + 1) % len(self._parts)
-        if self._next == 0:
-            self.lay_out()
+        due = int((now_s - self._refreshed_s) / GROUP_DELAY_S)
+        self._refreshed_s = now_s
+        for _ in range(min(len(self._parts), max(1, due))):
+            self._parts[self._next](frame, now_s)
+            self._next = (self._next + 1) % len(self._parts)
+            if self._next == 0:
+                self.lay_out()
 
     def _say_drawers(self, frame: SceneFrame, _now_s: float) -> None:
         store = self._session.store
@@ -173,7 +180,7 @@ class Panels:
             self.drawer.isVisible() and frame.state.incident and not self._session.choice.thing
         )
         shown = self._free >= NARROWEST and not self.presenting and not is_in_drawer
-        self._session.orbit.shift = SITES_SHIFT if shown and frame.state.sites else 0.0
+        self._session.orbit.shift = (SITES_SHIFT if frame.state.sites else SHIFT) if shown else 0.0
         self._show(self.incident, incident_card(frame.state) if shown else None)
 
     def _say_council(self, frame: SceneFrame, _now_s: float) -> None:

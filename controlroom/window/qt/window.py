@@ -142,11 +142,11 @@ class ControlRoomWindow(QMainWindow):
         frame, eye = self.session.frame(now_s, width, height)
         is_busy, self._state = frame.state is not self._state, frame.state
         chore = self._chores.due(now_s, self.session.orbit.pose(now_s), is_busy=is_busy)
-        if chore.places_labels:
-            self.labels.show_labels(labels(frame, eye), eye, self.panels.covered())
         if chore.refreshes_panels:
             self._hear()
             self.panels.refresh_next(frame, now_s)
+        if chore.places_labels:
+            self.labels.show_labels(labels(frame, eye), eye, self.panels.covered())
         return eye
 
     def refresh(self) -> None:

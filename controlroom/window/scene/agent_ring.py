@@ -129,7 +129,8 @@ class RingAnimation:
     def __init__(self) -> None:
         self._views: list[tuple[float, str]] = []
         """Start time and ID of each primary, oldest first."""
-        self._convicted: dict[str, float] = {}
+        self._quarantines: dict[str, list[tuple[float, float]]] = {}
+        """The start and the end of each agent's quarantines, oldest first."""
 
     def note(self, t_s: float, primary: str, convicted: Sequence[str]) -> None:
         """Record the consensus leader and the quarantined agents at the time ``t_s``.
@@ -137,7 +138,16 @@ class RingAnimation:
         Calls need not be in time order.
         """
         for agent in convicted:
-            self._convicted[agent] = min(t_s, self._convicted.get(agent, t_s))
+            periods = self._quarantines.setdefault(agent, [])
+            if not periods or t_s >= periods[-1][1]:
+                periods.append((t_s, np.inf))
+                del periods[:-_MAX_VIEWS]
+        for agent, periods in self._quarantines.items():
+            since, until = periods[-1]
+            if agent in convicted:
+                periods[-1] = (min(since, t_s), until)
+            elif since < t_s < until:  # The agent has been replaced.
+                periods[-1] = (since, t_s)
         at = next((i for i, (since, _) in enumerate(self._views) if since > t_s), len(self._views))
         before = self._views[at - 1][1] if at else ""
         if primary == before:
@@ -175,9 +185,10 @@ class RingAnimation:
         0 means that the agent is on the ring, and 1 that it is fully outside.
         """
         out = np.zeros(len(plan.ids))
-        for agent, since in self._convicted.items():
-            if agent in plan.row_of and t_s >= since:
-                out[plan.row_of[agent]] = 1.0 if still else smooth((t_s - since) / self.LEAVE_S)
+        for agent, periods in self._quarantines.items():
+            for since, until in periods:
+                if agent in plan.row_of and since <= t_s < until:
+                    out[plan.row_of[agent]] = 1.0 if still else smooth((t_s - since) / self.LEAVE_S)
         return out
 
 

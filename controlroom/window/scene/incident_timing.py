@@ -22,6 +22,8 @@ MIN_PLAN_VISIBLE_S = 0.6
 """Minimum time for which a plan is shown before the first signature flies to it."""
 FADE_S = 3.0
 """Duration of the beam's fade-out after the incident is closed."""
+RESOLVED_SHOWN_S = 10.0
+"""How long a resolved incident stays in the foreground."""
 _PULSE_KINDS = frozenset(
     {"opened", "corroborated", "diagnosed", "warned", "proposed", "assessed", "recovered", "worse"}
 )

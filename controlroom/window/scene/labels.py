@@ -17,7 +17,13 @@ from controlroom.window.scene.failing_path import cause_word
 from controlroom.window.scene.fixed_objects import GAUGE_BODY, GAUGES
 from controlroom.window.scene.hosts import host_labels
 from controlroom.window.scene.incident import ACTUATOR, CENTRE
-from controlroom.window.scene.incident_timing import NEVER, NOT_DONE, UNKNOWN, IncidentTiming
+from controlroom.window.scene.incident_timing import (
+    NEVER,
+    NOT_DONE,
+    RESOLVED_SHOWN_S,
+    UNKNOWN,
+    IncidentTiming,
+)
 from controlroom.window.scene.label_layout import (
     MAX_LABELS,
     Label,
@@ -53,6 +59,8 @@ NAMED_PX = 11.0
 CENTRAL = 1.6
 """Horizontal distance from the scene's centre within which an object counts as centred."""
 _MAX_NOTES = 4
+_ROUTINE_REJECTION = "sequence number is outside the window"
+"""A healthy agent's vote that arrives just after a checkpoint gets this reason. It needs no label."""
 _BESIDE = (LabelSide.RIGHT, LabelSide.LEFT)
 _UPRIGHT = (LabelSide.BELOW, LabelSide.ABOVE)
 CROWDED = 2.9
@@ -133,7 +141,7 @@ def _agent_subtitle(frame: SceneFrame, i: int, row: AgentRow | None) -> tuple[st
         status = HEALTH[row.health]
         return f"{status.glyph} {status.word}, {phase_label(row.phase)}", status.colour
     words = ["primary"] if row.primary else []
-    if tally is not None and swarm is not None and frame.t_s - tally.began_s < 4.0:
+    if tally is not None and swarm is not None and frame.t_s - tally.began_s < 4.0 and not row.vote:
         commits = int(tally.commits[i])
         done = commits >= swarm.quorum
         words.append(f"{'✓ ' if done else ''}commit {commits} of {swarm.n}")
@@ -383,7 +391,8 @@ def _incident(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
                     0.95,
                 )
             )
-        if it.recovered and t_s >= it.closed_s and it.service in frame.ground.row_of:
+        is_recent = 0 <= t_s - it.closed_s < RESOLVED_SHOWN_S
+        if it.recovered and is_recent and it.service in frame.ground.row_of:
             at = lifted(frame.ground.places[frame.ground.row_of[it.service]], 1.2)[0]
             found.append(
                 Label(
@@ -441,7 +450,8 @@ def _refused(frame: SceneFrame) -> list[Label]:
         (rows.fate == MessageFate.REFUSED) & (frame.t_s >= rows.arrive_s)
     ).tolist():
         why = frame.reasons.get(int(rows.number[place]), "refused")
-        found.setdefault(why, []).append(place)
+        if why != _ROUTINE_REJECTION:
+            found.setdefault(why, []).append(place)
     return [
         _note(frame, places[0], f"✖ {why}{_times(places)}", "", BAD)
         for why, places in list(found.items())[:_MAX_NOTES]
