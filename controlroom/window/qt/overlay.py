@@ -1,6 +1,6 @@
 """Widgets that overlay the scene: labels that track their objects, and status panels."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 from PySide6.QtCore import QRect, Qt
 from PySide6.QtGui import QPainter, QPaintEvent, QPixmap, QRegion
@@ -43,10 +43,9 @@ class LabelLayer(QWidget):
         ]
         if drawn == self._drawn:
             return
-        same = set(drawn) & set(self._drawn)
-        region = self._region(same)
+        region = self._region()
         self._shown, self._drawn = found, drawn
-        self.update(region.united(self._region(same)))
+        self.update(region.united(self._region()))
 
     def clear(self) -> None:
         """Remove all labels."""
@@ -54,11 +53,9 @@ class LabelLayer(QWidget):
         self._shown, self._drawn = [], []
         self.update(region)
 
-    def _region(self, unchanged: Collection[object] = ()) -> QRegion:
+    def _region(self) -> QRegion:
         region = QRegion()
-        for it, look in zip(self._shown, self._drawn, strict=True):
-            if look in unchanged:
-                continue
+        for it in self._shown:
             width, height = self._painter.measure(it.label)
             left = round(it.x - width / 2)
             box = QRect(left - 1, round(it.y) - 1, round(width) + 3, round(height) + 3)
