@@ -19,6 +19,7 @@ from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import duration_label, state_label
 from engine.stream.service_status import slo_health
 from engine.stream.state import Health, IncidentRow, ScreenState, SwarmRow
+from engine.stream.work import WORK_WORDS, work_counts, work_in_order
 
 MAX_LINE_CHARS = 96
 """Maximum line length in characters. Longer lines are truncated with an ellipsis."""
@@ -233,7 +234,7 @@ def _status(row: IncidentRow) -> tuple[str, Colour]:
 def _slo(state: ScreenState) -> list[Row]:
     slo = state.slo
     if slo is None:
-        return _users(state)
+        return [*_users(state), *_work(state)]
     looks = {Health.OK: ("✓ green", OK), Health.WARN: ("! recovering", WARN)}
     word, colour = looks.get(slo_health(slo), ("✖ failing now", BAD))
     said = CardText(
@@ -243,10 +244,21 @@ def _slo(state: ScreenState) -> list[Row]:
     return [said, Sparkline(slo.history, 120)]
 
 
+def _work(state: ScreenState) -> list[Row]:
+    """Return a row that counts the states of the workers, queues and scheduled jobs."""
+    healths = {it.health for it in work_in_order(state)}
+    worst = next((it for it in WORK_WORDS if it in healths), None)
+    if worst is None:
+        return []
+    counts = CardSpan(f"{HEALTH[worst].glyph} {work_counts(state)}", HEALTH[worst].colour)
+    return [CardText((CardSpan("background work ", DIM), counts))]
+
+
 def _users(state: ScreenState) -> list[Row]:
     """Return the rows with the synthetic probe's status, for fleets without an SLO probe."""
     users = user_facing_health(state)
-    if users is None:
+    # The advice on a missing probe would push an open incident's facts down.
+    if users is None or (users.remedy and state.incident and not state.incident.closed_ms):
         return []
     look = HEALTH[users.health]
     lasts = (

@@ -21,6 +21,8 @@ HOST_DEPTH = 1.2
 """Factor for the distance between the rows of hosts, which leaves room for labels."""
 HOST_RADIUS = 2.1
 """The radius of a host's ring, if there is enough room."""
+MAX_IN_LINE = 6
+"""The number of services that fit into a column without touching."""
 _SWEEPS = 4
 
 
@@ -118,6 +120,10 @@ def _places(
         for i, name in enumerate(row):
             bend = 0.5 * np.cos(np.pi * (i / max(1, len(row) - 1) - 0.5)) if len(row) > 2 else 0.0
             x = WIDTH * (k / max(1, count - 1) - 0.5) if count > 1 else 0.0
+            if len(row) > MAX_IN_LINE:
+                # Two staggered lines, which the outer columns move inwards.
+                step = min(1.1, WIDTH / max(1, count - 1) / 4)
+                bend = step * (2 * (i % 2) - 1 + 2 * (k == 0) - (k == count - 1))
             out[index[name]] = (x + bend, -DEPTH / 2 * across[name] - FORWARD, FLOOR)
     return out
 
