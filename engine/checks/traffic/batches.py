@@ -5,7 +5,9 @@ they import costs memory there.
 """
 
 import re
+from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
+from itertools import accumulate
 from typing import Annotated, Protocol, TypeVar
 
 import msgspec
@@ -106,16 +108,13 @@ _decode_entry = msgspec.json.Decoder(_JournalEntry).decode
 
 def in_batches(lines: Sequence[bytes]) -> Iterator[list[bytes]]:
     """Split ``lines`` into batches. A line that exceeds a batch, and is never parsed, is emptied."""
-    batch, size = list[bytes](), 0
-    for line in lines:
-        kept = line if len(line) <= MAX_BATCH_BYTES else b""
-        size += len(kept)
-        if size > MAX_BATCH_BYTES or len(batch) == MAX_BATCH_LINES:
-            yield batch
-            batch, size = [], len(kept)
-        batch.append(kept)
-    if batch:
-        yield batch
+    kept = [it if len(it) <= MAX_BATCH_BYTES else b"" for it in lines]
+    offsets, start = [0, *accumulate(map(len, kept))], 0
+    while start < len(kept):
+        fitting = bisect_right(offsets, offsets[start] + MAX_BATCH_BYTES) - 1
+        end = min(fitting, start + MAX_BATCH_LINES)
+        yield kept[start:end]
+        start = end
 
 
 def parse_file_lines(batch: FileBatch, parser: Parser | None = None) -> FileResult:

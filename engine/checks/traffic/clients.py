@@ -150,7 +150,9 @@ class ClientResolver:
     def claimed_client_of(self, request: Request) -> int:
         """Like ``client_of``, but negative for a client that an unlogged or unlisted private peer names."""
         peer = request.client[:64]
-        if request.forwarded_for in ("", "-") or (self._trusted and self._is_trusted(peer)):
+        if not request.forwarded_for:
+            return _number_of(peer)
+        if request.forwarded_for == "-" or (self._trusted and self._is_trusted(peer)):
             return self.client_of(request)
         before, _, last = request.forwarded_for.rpartition(",")
         hops = before if before and is_cdn(last.strip()[:64]) else request.forwarded_for

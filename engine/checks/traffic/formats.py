@@ -126,7 +126,7 @@ def parse_common(line: str) -> Request | None:
     method, target, status, _, agent = found.groups("")
     # A syslog prefix or a virtual host may precede the client.
     client = before.partition(" - ")[0].rpartition(" ")[2]
-    request = Request(method, target, int(status), client, agent, stamp=stamp)
+    request = Request(method, target, int(status), client, agent, UNKNOWN_DURATION, "", "", stamp)
     if found.end() < len(rest):
         _read_extra_fields(rest[found.end() :][:MAX_EXTRA_CHARS], request)
     return request
@@ -181,7 +181,10 @@ def parse_json(line: str) -> Request | None:
         return None
     if not isinstance(fields.get("request"), dict):
         return None if is_console else _flat_request(fields)
-    return next(filter(None, (parse(fields, head) for parse in _NESTED_PARSERS)), None)
+    for parse in _NESTED_PARSERS:
+        if (request := parse(fields, head)) is not None:
+            return request
+    return None
 
 
 def request_of_fields(fields: Mapping[str, str]) -> Request | None:
@@ -310,14 +313,15 @@ class FormatDetector:
         if len(line) > MAX_LINE_BYTES:
             return None
         text = line.decode(errors="replace").rstrip()
-        request = self.declared(text) if self.declared else None
-        self._has_declared_line |= request is not None
-        return request or self._detect(text)
-
-    def _detect(self, text: str) -> Request | None:
+        if self.declared and (request := self.declared(text)) is not None:
+            self._has_declared_line = True
+            return request
         if self._parser is not None and (request := self._parser(text)) is not None:
             self._others = 0
             return request
+        return self._detect(text)
+
+    def _detect(self, text: str) -> Request | None:
         if "HTTP/" not in text and not text.endswith("}"):
             return None
         for parser in PARSERS:

@@ -37,6 +37,10 @@ _GAVE_UP = frozenset({ABANDONED, 504})
 
 Source = tuple[str, str]
 """The kind and the name of something that sends or receives requests."""
+_Group = tuple[str, str, str, str, bool, tuple[int, int, int]]
+"""Requests' client, user agent, route and upstream, whether they were forwarded, and their outcome."""
+_SERVED = (1, 0, 0)
+_UNKNOWN = ("", "-")
 
 
 class Tally(msgspec.Struct, gc=False):
@@ -80,6 +84,44 @@ class _Bin(msgspec.Struct):
     def count(self, source: Source) -> int:
         return self.sources[source].requests if source in self.sources else 0
 
+    def add(self, groups: dict[_Group, list[int]]) -> None:
+        """Add groups of requests to the total and to their sources.
+
+        This loop runs four times for most lines of a log, so it does not call ``Tally.add``.
+        """
+        for group, (count, duration_ms) in groups.items():
+            client, agent, route, upstream, is_forwarded, outcome = group
+            entries = (
+                (None, ""),
+                ((CLIENT, client), agent),
+                ((USER_AGENT, agent), client),
+                ((ROUTE, route), client),
+            )
+            for source, variant in entries[:1] if is_own_probe(agent) else entries:
+                if source is None:
+                    tally = self.total
+                elif (tally := self.sources.get(source)) is not None:
+                    if len(tally.variants) < MAX_VARIANTS:
+                        tally.variants.add(variant)
+                elif source[1] in _UNKNOWN:
+                    continue
+                else:
+                    if len(self.sources) >= MAX_OPEN_SOURCES:
+                        self.trim(MAX_OPEN_SOURCES // 8)
+                    tally = self.sources[source] = Tally(0, 0, 0, 0, 0, {variant})
+                tally.requests += count
+                tally.duration_ms += duration_ms
+                if outcome is _SERVED:
+                    tally.served += count
+                else:
+                    tally.served += count * outcome[0]
+                    tally.waited += count * outcome[1]
+                    tally.failed += count * outcome[2]
+                if is_forwarded:
+                    tally.is_forwarded = True
+                if upstream:
+                    tally.upstream = upstream
+
     def trim(self, kept: int) -> None:
         if len(self.sources) > kept:
             self.sources = dict(sorted(self.sources.items(), key=lambda it: -it[1].requests)[:kept])
@@ -116,26 +158,7 @@ class SiteLoad:
             if self._bins:
                 self._bins[-1].trim(MAX_KEPT_SOURCES)
             self._bins.append(_Bin(start_ms, Tally(), {}))
-        current = self._bins[-1]
-        alike = Counter[tuple[str, str, str, str, bool, tuple[int, int, int]]]()
-        durations_ms = Counter[object]()
-        for it, client, route in requests:
-            agent, is_forwarded = it.agent[:MAX_AGENT_CHARS], it.forwarded_for not in ("", "-")
-            key = (client, agent, route, it.upstream[:80], is_forwarded, _outcome(it))
-            alike[key] += 1
-            durations_ms[key] += max(0, it.duration_ms)
-        for key, count in alike.items():
-            client, agent, route, upstream, is_forwarded, outcome = key
-            served, waited, failed = (count * it for it in outcome)
-            part = Tally(count, served, waited, failed, durations_ms[key])
-            part.is_forwarded, part.upstream = is_forwarded, upstream
-            current.total.add(part)
-            if is_own_probe(agent):
-                continue
-            for source in ((CLIENT, client), (USER_AGENT, agent), (ROUTE, route)):
-                if source[1] not in ("", "-"):
-                    part.variants = {agent if source[0] == CLIENT else client}
-                    (current.sources.get(source) or _new(current, source)).add(part)
+        self._bins[-1].add(_group(requests))
 
     def surges(self, now_ms: int, sampled_until_ms: int = 0) -> list[Surge]:
         """Return the sources that dominate now. Before ``sampled_until_ms``, lines are missing."""
@@ -160,11 +183,29 @@ class SiteLoad:
 
 def takes_capacity(request: Request) -> bool:
     """Check whether ``request`` can occupy a worker, unlike a static file or a refusal."""
+    return holds_worker(request) and not is_asset(path_of(request.target))
+
+
+def holds_worker(request: Request) -> bool:
+    """Like ``takes_capacity``, for a request that is known not to be for a static file."""
     return not (
         request.status in _TURNED_AWAY
-        or is_asset(path_of(request.target))
         or (request.duration_ms > PATIENCE_MS and is_long_poll(request.target, request.duration_ms))
     )
+
+
+def _group(requests: Iterable[tuple[Request, str, str]]) -> dict[_Group, list[int]]:
+    """Return the number and the total duration of the requests that are alike."""
+    groups: dict[_Group, list[int]] = {}
+    for it, client, route in requests:
+        duration_ms, is_forwarded = it.duration_ms, it.forwarded_for not in _UNKNOWN
+        outcome = _SERVED if it.status < ABANDONED and duration_ms < SLOW_MS else _outcome(it)
+        key = (client, it.agent[:MAX_AGENT_CHARS], route, it.upstream[:80], is_forwarded, outcome)
+        sums = groups.setdefault(key, [0, 0])
+        sums[0] += 1
+        if duration_ms > 0:
+            sums[1] += duration_ms
+    return groups
 
 
 def _outcome(request: Request) -> tuple[int, int, int]:
@@ -173,12 +214,6 @@ def _outcome(request: Request) -> tuple[int, int, int]:
     has_left = status == ABANDONED and 0 <= duration_ms < PATIENCE_MS
     waited = duration_ms >= SLOW_MS or (status in _GAVE_UP and not has_left)
     return int(status < ABANDONED), int(waited), int(status > ABANDONED and not waited)
-
-
-def _new(current: _Bin, source: Source) -> Tally:
-    if len(current.sources) >= MAX_OPEN_SOURCES:
-        current.trim(MAX_OPEN_SOURCES // 8)
-    return current.sources.setdefault(source, Tally())
 
 
 def _since(bins: Sequence[_Bin], since_ms: int) -> list[_Bin]:

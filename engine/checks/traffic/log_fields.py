@@ -18,6 +18,7 @@ PATIENCE_MS = 1_000
 METHOD_KEYS = ("method", "request_method", "RequestMethod", "http_method")
 PATH_KEYS = ("request_uri", "RequestPath", "path", "uri", "http_uri", "url")
 _HOST_KEYS = ("http_host", "host", "RequestHost", "authority", "vhost")
+_SCALARS = (str, int, float)
 STAMP_KEYS = (
     *("time", "time_iso8601", "time_local", "timestamp", "@timestamp", "start_time"),
     *("StartUTC", "ts", "msec"),
@@ -94,8 +95,7 @@ def asked_host(fields: Mapping[str, Any]) -> str:
 def first_text(fields: Mapping[str, Any], keys: tuple[str, ...]) -> str:
     """Return the first text or number under one of ``keys``, or an empty string."""
     for key in keys:
-        value = fields.get(key)
-        if value is not None and value != "" and isinstance(value, (str, int, float)):
+        if key in fields and (value := fields[key]) != "" and isinstance(value, _SCALARS):
             return str(value)
     return ""
 
@@ -103,7 +103,12 @@ def first_text(fields: Mapping[str, Any], keys: tuple[str, ...]) -> str:
 def milliseconds(value: object, unit_ms: float) -> int:
     """Convert a duration, or nginx's list of one duration for each attempt, to milliseconds."""
     try:
-        found = sum(map(float, str(value).split(","))) * unit_ms
+        if isinstance(value, float):
+            found = value * unit_ms
+        elif "," in (text := str(value)):
+            found = sum(map(float, text.split(","))) * unit_ms
+        else:
+            found = float(text) * unit_ms
     except ValueError:
         return UNKNOWN_DURATION
     return round(found) if 0 <= found <= MAX_DURATION_MS else UNKNOWN_DURATION

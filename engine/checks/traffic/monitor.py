@@ -3,8 +3,9 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from functools import cache
+from functools import cache, lru_cache
 from itertools import groupby, islice
+from typing import NamedTuple
 
 import msgspec
 
@@ -24,16 +25,18 @@ from engine.checks.traffic.formats import (
     span_seconds,
     stamp_seconds,
 )
-from engine.checks.traffic.load import SiteLoad, takes_capacity
+from engine.checks.traffic.load import SiteLoad, holds_worker
 from engine.checks.traffic.probed_routes import ProbedRoutes
 from engine.checks.traffic.request_samples import RequestSamples
 from engine.checks.traffic.routes import (
     OTHER_ROUTES,
     UNSERVED_ROUTES,
     RouteTable,
+    is_asset,
     is_long_poll,
     on_site,
     path_of,
+    shape_of,
     site_of,
     without_site,
 )
@@ -127,9 +130,10 @@ class Series:
 
     def is_unusually_slow(self, duration_ms: int) -> bool:
         """Compare ``duration_ms`` with the route's mean, and update the mean unless it is rising."""
-        is_slow = self._timed >= MIN_TIMED_REQUESTS and duration_ms > self.slow_limit_ms
+        is_long = duration_ms > MIN_SLOW_MS and duration_ms > self.slow_limit_ms
+        is_slow = is_long and self._timed >= MIN_TIMED_REQUESTS
         if not is_slow:
-            self._timed = min(self._timed + 1, MEAN_OVER_REQUESTS)
+            self._timed += self._timed < MEAN_OVER_REQUESTS
             self.mean_ms += (duration_ms - self.mean_ms) / self._timed
         return is_slow
 
@@ -150,6 +154,29 @@ class Series:
         for test in self.tests:
             if test.episode is not None:
                 test.update(now_ms, Outcomes(), served_ms)
+
+
+class _PathKind(msgspec.Struct, frozen=True, gc=False):
+    """What the counts need to know about a path."""
+
+    shape: str
+    is_asset: bool
+    is_health: bool
+
+
+_Classified = tuple[Request, _PathKind | None]
+"""A request with the kind of its path, or with None if the settings ignore the path."""
+
+
+class _Destination(NamedTuple):
+    """The route and the upstream under which a request counts."""
+
+    name: str
+    """The route without its site."""
+    route: str
+    upstream: str
+    series: Series
+    cell: Reading
 
 
 class LogMonitor:
@@ -214,8 +241,10 @@ class LogMonitor:
                 self._logged_ms = at_ms
 
     def _add(self, now_ms: int, requests: Sequence[Request], weight: float) -> dict[str, Reading]:
-        cells = self._count_all(now_ms, requests, weight)
-        self._count_load(now_ms, requests)
+        paths = [path_of(it.target) for it in requests]
+        kinds = [None if it.startswith(self._ignored) else _kind_of(shape_of(it)) for it in paths]
+        cells = self._count_all(now_ms, zip(requests, kinds, strict=True), weight)
+        self._count_load(now_ms, zip(requests, kinds, strict=True))
         site, by_route = Reading(), defaultdict[str, Reading](Reading)
         by_upstream = defaultdict[str, Reading](Reading)
         by_site = defaultdict[str, Reading](Reading)
@@ -258,13 +287,13 @@ class LogMonitor:
             self._expire(now_ms)
         return by_upstream
 
-    def _count_load(self, now_ms: int, requests: Iterable[Request]) -> None:
+    def _count_load(self, now_ms: int, requests: Iterable[_Classified]) -> None:
         by_site = defaultdict[str, list[tuple[Request, str, str]]](list)
-        route_of = cache(self._table.name_of)
-        for it in filter(takes_capacity, requests):
-            if not (path := path_of(it.target)).startswith(self._ignored):
+        route_of, address_of = cache(self._table.name_of), self._clients.address_of
+        for it, kind in requests:
+            if kind is not None and not kind.is_asset and holds_worker(it):
                 site = it.site if it.site in self.sites else ""
-                by_site[site].append((it, self._clients.address_of(it), route_of(it.method, path)))
+                by_site[site].append((it, address_of(it), route_of(it.method, kind.shape)))
         for site, found in by_site.items():
             self.loads[site] = load = self.loads.pop(site, None) or SiteLoad()
             load.add(now_ms, found)
@@ -301,19 +330,29 @@ class LogMonitor:
                 test.reset()
 
     def _count_all(
-        self, now_ms: int, requests: Iterable[Request], weight: float
+        self, now_ms: int, requests: Iterable[_Classified], weight: float
     ) -> dict[tuple[str, str], Reading]:
         """Return the requests by route and upstream. 4xx responses go straight into the histories."""
         cells = defaultdict[tuple[str, str], Reading](Reading)
         rejected = Counter[Series]()
-        for request in requests:
+        served: dict[tuple[str, str, str, str], _Destination] = {}
+        for request, kind in requests:
+            status = request.status
             if is_own_probe(request.agent):
                 name = self._table.name_of(request.method, path_of(request.target))
-                self.probes.add_probe(now_ms, self._route_on(request.site, name), request.status)
-            elif 400 <= request.status < ABANDONED:
+                self.probes.add_probe(now_ms, self._route_on(request.site, name), status)
+            elif 400 <= status < ABANDONED:
                 rejected.update(self._rejected_in(now_ms, request))
-            else:
-                self._count(now_ms, request, cells)
+            elif kind is None or kind.is_health or is_robot(request.agent):
+                continue
+            elif status < 400:
+                # A route that has served a request keeps its name until it expires.
+                key = (request.method, kind.shape, request.site, request.upstream)
+                if (found := served.get(key)) is None:
+                    found = served[key] = self._destination_of(now_ms, request, kind, cells)
+                self._count(now_ms, request, found)
+            elif status not in CLIENT_FAULTS:
+                self._count(now_ms, request, self._destination_of(now_ms, request, kind, cells))
         for series, count in rejected.items():
             series.history.add(now_ms, (0, 0, 0), [], weight, rejected=count)
         return cells
@@ -332,29 +371,33 @@ class LogMonitor:
         self.samples.add(now_ms, request, name, request.upstream if upstream else "")
         return [route, self.site, *([upstream] if upstream else [])]
 
-    def _count(
-        self, now_ms: int, request: Request, cells: defaultdict[tuple[str, str], Reading]
-    ) -> None:
-        status, duration_ms = request.status, request.duration_ms
-        if status in CLIENT_FAULTS or is_robot(request.agent):
-            return
-        path = path_of(request.target)
-        if is_health_path(path) or path.startswith(self._ignored):
-            return
+    def _destination_of(
+        self,
+        now_ms: int,
+        request: Request,
+        kind: _PathKind,
+        cells: defaultdict[tuple[str, str], Reading],
+    ) -> _Destination:
+        """Return where a user's request counts, and add its route and its upstream if they are new."""
         if self._first_ms is None:
             self._first_ms, self.site = now_ms, Series(now_ms, now_ms)
-        is_served = status < ABANDONED
-        name = self._table.route_of(request.method, path, is_served=is_served)
+        is_served = request.status < ABANDONED
+        name = self._table.route_of(request.method, kind.shape, is_served=is_served)
         route = self._route_on(request.site, name)
         series = self.routes.get(route) or self._new_route(route, request, self._first_ms, now_ms)
         upstream = self._upstream_of(request.upstream, self._first_ms, now_ms)
-        cell, client = cells[route, upstream], self._clients.claimed_client_of(request)
+        return _Destination(name, route, upstream, series, cells[route, upstream])
+
+    def _count(self, now_ms: int, request: Request, destination: _Destination) -> None:
+        name, route, upstream, series, cell = destination
+        status, duration_ms = request.status, request.duration_ms
+        is_served, client = status < ABANDONED, self._clients.claimed_client_of(request)
         cell.requests += 1
         is_held = (
             is_served and duration_ms > MIN_SLOW_MS and is_long_poll(request.target, duration_ms)
         )
         is_timed = duration_ms >= 0 and status != SWITCHING_PROTOCOLS and not is_held
-        is_long = is_timed and duration_ms > series.slow_limit_ms
+        is_long = is_timed and duration_ms > MIN_SLOW_MS and duration_ms > series.slow_limit_ms
         self.samples.add(now_ms, request, name, upstream, is_slow=is_long)
         if is_timed:
             cell.durations_ms.append(duration_ms)
@@ -449,6 +492,11 @@ class LogMonitor:
         for name, series in self.routes.items():
             if not series.is_served and without_site(name) not in (OTHER_ROUTES, UNSERVED_ROUTES):
                 yield name, series
+
+
+@lru_cache(maxsize=2_048)
+def _kind_of(shape: str) -> _PathKind:
+    return _PathKind(shape, is_asset(shape), is_health_path(shape))
 
 
 def _end_of_flush(batch: Sequence[Request], since_ms: int, now_ms: int) -> int | None:

@@ -68,8 +68,16 @@ class RequestSamples:
         method = request.method if request.method in METHODS else "OTHER"
         self._count += 1
         sample = RequestSample(
-            *(self._count, now_ms, method, route, status, duration_ms, upstream),
-            *(is_failed, is_slow, request.site),
+            self._count,
+            now_ms,
+            method,
+            route,
+            status,
+            duration_ms,
+            upstream,
+            is_failed,
+            is_slow,
+            request.site,
         )
         if (is_failed or is_slow) and self._is_onset(sample):
             self._onsets.append([*islice(reversed(self._newest), AROUND_ONSET)])

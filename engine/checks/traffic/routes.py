@@ -38,6 +38,8 @@ _HELD = re.compile(
 )
 """The requests of protocols in which the server waits for an event, for a time that it chooses."""
 _SLUG = re.compile(r"[a-z]+(?:[-_][a-z\d]+)+")
+_LONG_NUMBER = re.compile(r"[0-9][0-9][0-9]+")
+"""No name, file extension or health path contains three digits in a row."""
 
 
 def path_of(target: str) -> str:
@@ -45,6 +47,16 @@ def path_of(target: str) -> str:
     if not target.startswith("/"):
         target = "/" + target.partition("://")[2].partition("/")[2]
     return target[:MAX_PATH_CHARS].partition("?")[0].partition("#")[0]
+
+
+def shape_of(path: str) -> str:
+    """Return ``path`` with all long numbers made equal, as a key for what does not depend on them."""
+    return _LONG_NUMBER.sub("000", path)
+
+
+def has_long_number(path: str) -> bool:
+    """Check whether ``path`` has a number that can only be part of an id."""
+    return _LONG_NUMBER.search(path) is not None
 
 
 def on_site(route: str, site: str) -> str:

@@ -1,8 +1,9 @@
 """Request counts and durations of one route or upstream, in bounded time bins. No I/O."""
 
 from array import array
-from bisect import bisect_left
+from bisect import bisect_right
 from collections import deque
+from itertools import pairwise
 
 import msgspec
 
@@ -63,11 +64,7 @@ class TrafficHistory:
         rejected: int = 0,
     ) -> None:
         """Add the ``counts`` of all, failed and slow requests. Each stands for ``weight`` requests."""
-        row = [0, *counts, internal_errors, rejected, sum(durations_ms)] + [0] * (
-            _WIDTH - _HISTOGRAM
-        )
-        for duration_ms in durations_ms:
-            row[_HISTOGRAM + bisect_left(LATENCY_BOUNDS_MS, duration_ms)] += 1
+        row = [0, *counts, internal_errors, rejected, sum(durations_ms), *_histogram(durations_ms)]
         for bins, width_ms in ((self._fine, FINE_BIN_MS), (self._coarse, COARSE_BIN_MS)):
             start_ms = at_ms - at_ms % width_ms
             if not bins or bins[-1][_START] < start_ms:
@@ -98,3 +95,9 @@ class TrafficHistory:
             internal_errors=sums[_INTERNAL],
             rejected=sums[_REJECTED],
         )
+
+
+def _histogram(durations_ms: list[int]) -> list[int]:
+    ordered = sorted(durations_ms)
+    ends = (0, *[bisect_right(ordered, it) for it in LATENCY_BOUNDS_MS], len(ordered))
+    return [end - start for start, end in pairwise(ends)]

@@ -4,12 +4,11 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
-from http import HTTPStatus
 from typing import NamedTuple
 
 from engine.checks.traffic.clients import is_robot
 from engine.checks.traffic.formats import Request
-from engine.checks.traffic.routes import segments_of
+from engine.checks.traffic.routes import has_long_number, segments_of
 from engine.core.net.host_names import outside_network
 
 MIN_VISITORS, MAX_VISITORS = 3, 32
@@ -58,10 +57,13 @@ class VisitedPages:
     ) -> None:
         """Record the lines of a log to which the sites ``writers`` write."""
         for it in requests:
-            if it.method != "GET" or len(it.target) > 100 or not _is_plain_page(it.target):
+            if it.method != "GET" or len(it.target) > 100:
+                continue
+            # Ids would displace the pages from the cache.
+            if has_long_number(it.target) or not _is_plain_page(it.target):
                 continue
             key = ((it.site,) if it.site else writers), it.target
-            is_served = it.status == HTTPStatus.OK or (it.target == "/" and it.status < 400)
+            is_served = it.status == 200 or (it.target == "/" and it.status < 400)
             if is_robot(it.agent) or not (is_served or key in self._pages):
                 continue
             visits = self._pages.get(key) or self._added(key)

@@ -40,11 +40,29 @@ _INSIDE = tuple(
     ip_network(it)
     for it in ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7")
 )
+_OCTETS = {str(it): it for it in range(256)}
+_INSIDE_PREFIXES = frozenset(
+    divmod(prefix, 256)
+    for it in (*_INSIDE, ip_network("127.0.0.0/8"), ip_network("169.254.0.0/16"))
+    if it.version == 4
+    for prefix in range(int(it[0]) >> 16, (int(it[-1]) >> 16) + 1)
+)
+"""The first two octets of the local IPv4 addresses. No such network is smaller than a /16."""
+
+
+def outside_network(address: str) -> bytes:
+    """Return a public IPv4 address or IPv6 /64 network in packed form, and nothing for other text."""
+    # A busy log has more clients than a cache can hold, and ``ip_address`` is slow.
+    try:
+        a, b, c, d = address.split(".")
+        octets = (_OCTETS[a], _OCTETS[b], _OCTETS[c], _OCTETS[d])
+    except (KeyError, ValueError):
+        return _parse_outside_network(address)
+    return b"" if octets[:2] in _INSIDE_PREFIXES or not any(octets) else bytes(octets)
 
 
 @lru_cache(maxsize=4_096)
-def outside_network(address: str) -> bytes:
-    """Return a public IPv4 address or IPv6 /64 network in packed form, and nothing for other text."""
+def _parse_outside_network(address: str) -> bytes:
     try:
         parsed = ip_address(address)
     except ValueError:
