@@ -11,6 +11,7 @@ Invariant: ``apply(old, decode_changes(old, encode_changes(old, new))) == new``.
 import struct
 from collections.abc import Mapping
 from enum import IntEnum
+from functools import lru_cache
 from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
@@ -264,16 +265,23 @@ def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
         found[name] = msgspec.structs.replace(found[name], append=tuple(appended))
 
 
+@lru_cache(maxsize=256)
+def _marked_columns(kind: type[StreamRow], mask: int) -> tuple[str, ...] | None:
+    """Return the columns whose bits are set in ``mask``, or None if it has other bits."""
+    names = base_column_names(kind)
+    if not 0 <= mask < 1 << len(names):
+        return None
+    return tuple(name for place, name in enumerate(names) if mask >> place & 1)
+
+
 def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
     """Return a row of the UI state with the changed columns in ``patch`` applied.
 
     ``patch`` is a bit mask of the changed columns, followed by their new values.
     """
-    names = base_column_names(kind)
     mask = patch[0] if patch else None
-    if type(mask) is not int or not 0 <= mask < 1 << len(names):
-        raise ValueError(f"{mask!r} is not a valid mask for {len(names)} columns")
-    marked = [name for place, name in enumerate(names) if mask >> place & 1]
+    if type(mask) is not int or (marked := _marked_columns(kind, mask)) is None:
+        raise ValueError(f"{mask!r} is not a valid mask for {len(base_column_names(kind))} columns")
     if len(marked) != len(patch) - 1:
         raise ValueError(f"{len(patch) - 1} values for {len(marked)} columns")
     values = {} if before is None else msgspec.structs.asdict(before)
