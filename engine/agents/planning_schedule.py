@@ -82,7 +82,10 @@ class PlanningSchedule(IdleSchedule):
 
     def see(self, seen: Observation, now_ms: int) -> None:
         """Update the schedule for the observation ``seen``, which arrived at the monotonic ``now_ms``."""
-        match seen:
+        match seen:  # The most frequent kind comes first.
+            case LinkObservation(errors=0, late=0, connect_failures=0):
+                if seen.caller != USERS or seen.requests > 1:  # Otherwise it is this agent's probe.
+                    self.wake(now_ms)
             case UsageObservation():
                 pass
             case StatusObservation():
@@ -98,9 +101,6 @@ class PlanningSchedule(IdleSchedule):
                 self._see_failure(f"health {seen.service}", now_ms)
             case MissedScrape():
                 self._see_failure(f"source {seen.source}", now_ms)
-            case LinkObservation(errors=0, late=0, connect_failures=0):
-                if seen.caller != USERS or seen.requests > 1:  # Otherwise it is this agent's probe.
-                    self.wake(now_ms)
             case ChangesObservation():
                 # A report keeps its time while it is only repeated.
                 self._see_state(f"changes {seen.report.node}", seen.report.at_ms, now_ms)

@@ -6,7 +6,7 @@ that is compressed with zlib. The MessagePack is a list of ``[time, kind, value]
 
 import struct
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 import msgspec
 
@@ -103,10 +103,33 @@ class StoredInput(msgspec.Struct, frozen=True, array_like=True, gc=False):
 _BLOCK = msgspec.msgpack.Decoder(list[StoredInput])
 
 
-def encode_block(inputs: Sequence[StoredInput]) -> bytes:
-    """Return ``inputs`` as one block of a journal file."""
-    compressed = zlib.compress(_encode(inputs), 1)
-    return _LENGTH.pack(len(compressed)) + compressed
+class BlockBuilder:
+    """Collects inputs for one block in a single buffer, which is far smaller than an object for each."""
+
+    def __init__(self) -> None:
+        self._items = bytearray()
+        self.count = 0
+        self.first_ms = 0
+
+    @property
+    def size(self) -> int:
+        """The bytes of the inputs before compression."""
+        return len(self._items)
+
+    def add(self, at_ms: int, received: Input) -> None:
+        """Append an input, or raise ``UnicodeEncodeError`` or ``OverflowError`` and change nothing."""
+        self._items += _encode((at_ms, _KINDS[type(received)], received))
+        if not self.count:
+            self.first_ms = at_ms
+        self.count += 1
+
+    def encode(self) -> bytes:
+        """Return the inputs as one block of a journal file."""
+        # MessagePack encodes None in one byte, so this leaves the header of a list of this length.
+        header = _encode([None] * self.count)[: -self.count or None]
+        stream = zlib.compressobj(1)
+        compressed = stream.compress(header) + stream.compress(self._items) + stream.flush()
+        return _LENGTH.pack(len(compressed)) + compressed
 
 
 def decode_blocks(content: bytes) -> Iterator[StoredInput]:

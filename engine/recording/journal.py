@@ -16,11 +16,11 @@ from engine.core.io.shared_files import pinned_directory, read_regular_file
 from engine.core.process.disk_space import free_bytes
 from engine.recording.inputs import (
     MAX_BLOCK_BYTES,
+    BlockBuilder,
     Input,
     InputsDropped,
     StoredInput,
     decode_blocks,
-    encode_block,
 )
 from engine.recording.settings import Retention
 
@@ -39,7 +39,6 @@ MAX_FILE_BYTES = 4 << 20
 MAX_DISK_BYTES = 64 << 20
 MIN_FREE_BYTES = 512 << 20
 """The journal writes nothing below this free space, so that it never fills a disk."""
-_INPUT_OVERHEAD_BYTES = 24
 
 log = structlog.get_logger()
 
@@ -50,8 +49,7 @@ class InputJournal:
     def __init__(self, directory: Path, keep: Retention = "incidents") -> None:
         self.keep = keep
         self._directory = directory
-        self._pending: list[StoredInput] = []
-        self._pending_bytes = 0
+        self._pending = BlockBuilder()
         self._dropped = 0
         self._blocks: deque[tuple[int, bytes]] = deque()
         """The blocks that are not on disk, each with the time of its first input."""
@@ -65,23 +63,20 @@ class InputJournal:
         """Record that the agent received an input at the Unix time ``at_ms``."""
         if self.keep == "none":
             return
-        if self._pending_bytes >= MAX_BLOCK_BYTES:
+        if self._pending.size >= MAX_BLOCK_BYTES:
             self._dropped += 1
             return
         try:
-            stored = StoredInput.of(at_ms, received)
+            self._pending.add(at_ms, received)
         except (UnicodeEncodeError, OverflowError):  # The agent still gets the input.
             self._dropped += 1
-            return
-        self._pending.append(stored)
-        self._pending_bytes += len(stored.value) + _INPUT_OVERHEAD_BYTES
 
     def flush(self, now_ms: int, open_incidents: list[str]) -> None:
         """Complete the current block if it is due, and write what must be stored. Call this every second."""
         self._incidents = {key: self._incidents.get(key, now_ms) for key in open_incidents}
         if any(now_ms - since_ms < MAX_INCIDENT_MS for since_ms in self._incidents.values()):
             self._store_until_ms = now_ms + TAIL_MS
-        if not self._pending or 0 <= now_ms - self._pending[0].at_ms < BLOCK_MS:
+        if not self._pending.count or 0 <= now_ms - self._pending.first_ms < BLOCK_MS:
             return
         self._complete_block(now_ms)
         if self.keep == "all" or (self.keep == "incidents" and now_ms <= self._store_until_ms):
@@ -95,11 +90,11 @@ class InputJournal:
 
     def _complete_block(self, now_ms: int) -> None:
         if self._dropped:
-            self._pending.append(StoredInput.of(now_ms, InputsDropped(self._dropped)))
-        block = encode_block(self._pending)
-        self._blocks.append((self._pending[0].at_ms, block))
+            self._pending.add(now_ms, InputsDropped(self._dropped))
+        block = self._pending.encode()
+        self._blocks.append((self._pending.first_ms, block))
         self._block_bytes += len(block)
-        self._pending, self._pending_bytes, self._dropped = [], 0, 0
+        self._pending, self._dropped = BlockBuilder(), 0
 
     def _write_blocks(self) -> None:
         try:

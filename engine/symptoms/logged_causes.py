@@ -116,6 +116,8 @@ def _cause_line_within(
     recovered_ms = window.checks.site_recovered_ms.get(service, 0)
     said = window.logs(service, max(now_ms - span_ms, recovered_ms), now_ms)
     lately = [it for it in said if it.cause and it.level in HIGH_SEVERITY_LEVELS]
+    if not lately:
+        return None
     # A cause that is often transient, such as a lock, must be logged repeatedly.
     lately = [
         it

@@ -25,14 +25,15 @@ def logs_a_fault(window: SlidingWindow, service: ServiceName, ended_ms: int, now
 
     Only lines after ``ended_ms``, the end of the last incident, count.
     """
+    is_repeated = logs_cause_repeatedly(window, service, now_ms)
+    thrown = own_error_spike(window, service, now_ms)
+    if not is_repeated and thrown is None:
+        return False
     ended_ms = max(ended_ms, _relieved_ms(window, service, now_ms))
-    if logs_cause_repeatedly(window, service, now_ms) and (
-        named := find_cause_line(window, service, now_ms)
-    ):
+    if is_repeated and (named := find_cause_line(window, service, now_ms)):
         lines = _lines_after(window, service, ended_ms, now_ms, RECENT_MS)
         if sum(it.count for it in lines if it.cause == named.cause) >= MIN_REPEATS:
             return True
-    thrown = own_error_spike(window, service, now_ms)
     return thrown is not None and any(
         it.template == thrown.template for it in _lines_after(window, service, ended_ms, now_ms)
     )

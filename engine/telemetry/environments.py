@@ -41,8 +41,9 @@ def _is_same(one: frozenset[str], other: frozenset[str]) -> bool:
 def _label_of(labels: Mapping[str, str]) -> tuple[str, frozenset[str]]:
     """Return the label that names the environment, as ``env='staging'``, and the words of its value."""
     for key in (*_ENVIRONMENT, *_CLUSTER):
-        value = labels.get(key, "")[:MAX_VALUE]
-        words = _words(value) if value else frozenset[str]()
+        if key not in labels:
+            continue
+        words = _words(value := labels[key][:MAX_VALUE])
         # Most cluster labels name a region, a database or a proxy's upstream.
         is_environment = key in _ENVIRONMENT or _PRODUCTION in words or words & _NON_PRODUCTION
         if words and is_environment:

@@ -12,7 +12,7 @@ import msgspec
 
 from engine.checks.traffic.clients import MAX_AGENT_CHARS, is_own_probe, is_robot
 from engine.checks.traffic.formats import ABANDONED, PATIENCE_MS, Request
-from engine.checks.traffic.routes import is_asset, is_long_poll, path_of
+from engine.checks.traffic.routes import is_long_poll
 
 CLIENT, USER_AGENT, ROUTE = "client", "user-agent", "route"
 BIN_MS, MAX_BINS = 5_000, 180
@@ -181,13 +181,8 @@ class SiteLoad:
         return [it for it in found if it is not None]
 
 
-def takes_capacity(request: Request) -> bool:
-    """Check whether ``request`` can occupy a worker, unlike a static file or a refusal."""
-    return holds_worker(request) and not is_asset(path_of(request.target))
-
-
-def holds_worker(request: Request) -> bool:
-    """Like ``takes_capacity``, for a request that is known not to be for a static file."""
+def can_occupy_worker(request: Request) -> bool:
+    """Check whether a request that is not for a static file can occupy a worker, unlike a refusal."""
     return not (
         request.status in _TURNED_AWAY
         or (request.duration_ms > PATIENCE_MS and is_long_poll(request.target, request.duration_ms))

@@ -25,7 +25,7 @@ from engine.checks.traffic.formats import (
     span_seconds,
     stamp_seconds,
 )
-from engine.checks.traffic.load import SiteLoad, holds_worker
+from engine.checks.traffic.load import SiteLoad, can_occupy_worker
 from engine.checks.traffic.probed_routes import ProbedRoutes
 from engine.checks.traffic.request_samples import RequestSamples
 from engine.checks.traffic.routes import (
@@ -291,7 +291,7 @@ class LogMonitor:
         by_site = defaultdict[str, list[tuple[Request, str, str]]](list)
         route_of, address_of = cache(self._table.name_of), self._clients.address_of
         for it, kind in requests:
-            if kind is not None and not kind.is_asset and holds_worker(it):
+            if kind is not None and not kind.is_asset and can_occupy_worker(it):
                 site = it.site if it.site in self.sites else ""
                 by_site[site].append((it, address_of(it), route_of(it.method, kind.shape)))
         for site, found in by_site.items():

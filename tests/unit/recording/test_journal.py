@@ -1,9 +1,12 @@
 """An agent's journal stores the time around incidents, within its limits."""
 
+import zlib
+
 import pytest
 
+from engine._compat.kept.input_blocks import encode_block
 from engine.recording import journal as module
-from engine.recording.inputs import InputsDropped
+from engine.recording.inputs import BlockBuilder, InputsDropped, StoredInput
 from engine.recording.journal import LEAD_MS, MAX_INCIDENT_MS, TAIL_MS, InputJournal, read_journal
 from engine.telemetry.records import LogRecord
 from engine.telemetry.samples import MissedScrape
@@ -84,3 +87,12 @@ def test_a_file_that_ends_within_a_block_gives_its_whole_blocks(tmp_path):
     whole, (path,) = stored_seconds(tmp_path), tmp_path.iterdir()
     path.write_bytes(path.read_bytes()[:-20])
     assert 0 < len(stored_seconds(tmp_path)) < len(whole)
+
+
+@pytest.mark.parametrize("count", [0, 1, 15, 16, 70_000])
+def test_a_block_is_the_same_as_from_a_list_of_its_inputs(count):
+    inputs, block = [(it, MissedScrape(it, "status")) for it in range(count)], BlockBuilder()
+    for at_ms, received in inputs:
+        block.add(at_ms, received)
+    expected = encode_block([StoredInput.of(*it) for it in inputs])
+    assert zlib.decompress(block.encode()[4:]) == zlib.decompress(expected[4:])
