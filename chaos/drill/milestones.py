@@ -9,13 +9,14 @@ from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.consensus.state_machine.state import Attempt
 from engine.core.types import (
     EquivocationProven,
+    Hypothesis,
     IncidentDiagnosed,
     IncidentOpened,
     OutcomeKind,
     StepExecuted,
 )
 from engine.incidents.views.operation_text import anomaly_in_words, hypothesis_in_words
-from engine.summary.phrases import describe_action, join_with_and
+from engine.summary.phrases import FAULT_PHRASES, describe_action, in_tense, join_with_and
 
 MAX_MILESTONES = 12
 """Lines for one drill. With this limit, a tour fits into 80 lines even if its incidents go badly."""
@@ -61,7 +62,7 @@ def _later_step(event: StateEvent, machine: IncidentStateMachine) -> tuple[str, 
     """Return the stage and the text of an event after the detection, or None for a minor event."""
     match event:
         case StateEvent(kind="diagnosed", operation=IncidentDiagnosed(hypotheses=(best, *_))):
-            return "diagnosed", hypothesis_in_words(best)
+            return "diagnosed", _diagnosis(best)
         case StateEvent(kind="certificate"):
             return _agreement(_certified_attempt(event, machine), machine)
         case StateEvent(kind="acted", operation=StepExecuted(outcome=outcome)):
@@ -79,6 +80,13 @@ def _later_step(event: StateEvent, machine: IncidentStateMachine) -> tuple[str, 
             return "escalated", event.note
         case _:
             return None
+
+
+def _diagnosis(best: Hypothesis) -> str:
+    phrase = FAULT_PHRASES.get(best.kind)
+    return (
+        in_tense(phrase, over=False).format(best.service) if phrase else hypothesis_in_words(best)
+    )
 
 
 def _certified_attempt(event: StateEvent, machine: IncidentStateMachine) -> Attempt | None:

@@ -17,6 +17,7 @@ from engine.llm.chat import AssistantMessage, ToolCall, TurnReply
 from engine.llm.investigation.instructions import REPORT_TOOL
 from engine.llm.model import TokenUsage, short_name
 from engine.llm.prices import FREE, NANO, Price, bundled_price_table
+from engine.llm.routes import ModelTier
 from engine.llm.settings import CHEAP_ON_BEDROCK, STRONG_ON_BEDROCK, InvestigationConfig
 from engine.llm.turn_request import (
     AvailableModel,
@@ -52,7 +53,7 @@ class ScriptedInvestigator:
 
     async def list_models(self) -> ModelList:
         """Return one model, which may read log lines."""
-        model = AvailableModel("cheap", "script", FREE, may_receive_logs=True)
+        model = AvailableModel(ModelTier.CHEAP, "script", FREE, may_receive_logs=True)
         return ModelList((model,), InvestigationConfig())
 
     async def take_turn(self, request: TurnRequest) -> TurnResponse:
@@ -102,8 +103,13 @@ def bench() -> list[Figure]:
     inputs = [it.input for it in counts]
     usage = TokenUsage(round(mean(inputs)), round(mean(it.output for it in counts)))
     prices = bundled_price_table().price
-    spread = {"cases": len(counts), "min": min(inputs), "max": max(inputs), "output": usage.output}
-    figures = [_figure("input of an investigation, mean", usage.input, "tokens", **spread)]
+    spread: dict[str, float] = {
+        "cases": len(counts),
+        "min": min(inputs),
+        "max": max(inputs),
+        "output": usage.output,
+    }
+    figures = [_figure("input of an investigation, mean", usage.input, "tokens", beside=spread)]
     figures += [
         _figure(f"an investigation by {short_name(it)}", prices[it].cost(usage) / NANO, "dollars")
         for it in (*FIRST_MODELS, STRONG_ON_BEDROCK)
@@ -121,6 +127,11 @@ def bench() -> list[Figure]:
 
 
 def _figure(
-    name: str, value: float, unit: str, *, better: str = "lower", **beside: float
+    name: str,
+    value: float,
+    unit: str,
+    *,
+    better: str = "lower",
+    beside: dict[str, float] | None = None,
 ) -> Figure:
-    return Figure(name, round(value, 4), unit, 0, better, holds=True, beside=beside)
+    return Figure(name, round(value, 4), unit, 0, better, holds=True, beside=beside or {})

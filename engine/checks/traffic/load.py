@@ -100,7 +100,8 @@ class _Bin(msgspec.Struct):
             for source, variant in entries[:1] if is_own_probe(agent) else entries:
                 if source is None:
                     tally = self.total
-                elif (tally := self.sources.get(source)) is not None:
+                elif (known := self.sources.get(source)) is not None:
+                    tally = known
                     if len(tally.variants) < MAX_VARIANTS:
                         tally.variants.add(variant)
                 elif source[1] in _UNKNOWN:

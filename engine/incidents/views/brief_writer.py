@@ -154,7 +154,8 @@ def _recent_errors_permille(trend: TrendRow | None, since_ms: int) -> int:
 
 def _failing_work(state: ScreenState, summary: IncidentSummary) -> tuple[str, ...]:
     """Return the names of the failing workers, queues and jobs of an incident's services."""
-    own = {summary.subject, *(it.service for it in (*summary.suspects[:1], *summary.findings))}
+    own = {summary.subject, *(it.service for it in summary.suspects[:1])}
+    own |= {it.service for it in summary.findings}
     failing = (it for it in state.work.values() if it.health is Health.BROKEN)
     labels = (it.label for it in failing if not own.isdisjoint((it.service, *it.consumers)))
     return tuple(dict.fromkeys(labels))
