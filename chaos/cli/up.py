@@ -277,8 +277,16 @@ async def _full_tour(args: argparse.Namespace, *, plain: bool) -> int:
     _check_fleet(ended_by)
     if any(it.failure for it in drills.records):
         return 1
-    is_complete = len(drills.records) == len(tour.FULL_TOUR)
-    return 0 if is_complete or ended_by == "screen" else INTERRUPTED
+    if len(drills.records) == len(tour.FULL_TOUR):
+        return 0
+    if ended_by != "screen" or screen is None:
+        return INTERRUPTED
+    if screen.returncode not in (0, INTERRUPTED):
+        raise EnvironmentFailure(
+            f"the {'window' if plain else 'console'} exited with {screen.returncode} during the "
+            f"tour; to run it without one: {COMMAND} demo --tour --plain"
+        )
+    return 0
 
 
 def _prepare(

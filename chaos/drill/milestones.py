@@ -1,6 +1,8 @@
 """Reduces the ledger's events during a drill to a few lines of progress. No I/O."""
 
+from collections import Counter
 from collections.abc import Iterable
+from itertools import islice
 from typing import NamedTuple
 
 from chaos.drill.response import ReceivedStateEvent
@@ -40,31 +42,40 @@ def milestones(
     log: Iterable[ReceivedStateEvent], machine: IncidentStateMachine, injected_ns: int
 ) -> list[Milestone]:
     """Return the steps since ``injected_ns``, oldest first. A longer log only adds to the list."""
-    found: dict[tuple[str, str], Milestone] = {}
+    found: dict[tuple[int, str, str], Milestone] = {}
+    certificates = Counter[object]()
     symptoms: dict[object, str] = {}
     for received in log:
         event = received.happening
         if isinstance(event.operation, IncidentOpened) and event.operation.anomalies:
             symptoms.setdefault(event.incident, anomaly_in_words(event.operation.anomalies[0]))
+        certificates[event.incident] += event.kind == "certificate"
         if received.received_ns < injected_ns:
             continue
+        attempt = certificates[event.incident]
         if event.kind == "open":
             step = "detected", symptoms.get(event.incident, "an incident was opened")
-        elif (later := _later_step(event, machine)) is not None:
+        elif (later := _later_step(event, machine, attempt)) is not None:
             step = later
         else:
             continue
-        found.setdefault(step, Milestone((received.received_ns - injected_ns) / SECOND_NS, *step))
+        key = (attempt if step[0] in ("agreed", "acted") else 0, *step)
+        found.setdefault(key, Milestone((received.received_ns - injected_ns) / SECOND_NS, *step))
     return list(found.values())[:MAX_MILESTONES]
 
 
-def _later_step(event: StateEvent, machine: IncidentStateMachine) -> tuple[str, str] | None:
-    """Return the stage and the text of an event after the detection, or None for a minor event."""
+def _later_step(
+    event: StateEvent, machine: IncidentStateMachine, attempt: int
+) -> tuple[str, str] | None:
+    """Return the stage and the text of an event after the detection, or None for a minor event.
+
+    ``attempt`` is the number of the incident's certificates up to this event.
+    """
     match event:
         case StateEvent(kind="diagnosed", operation=IncidentDiagnosed(hypotheses=(best, *_))):
             return "diagnosed", _diagnosis(best)
         case StateEvent(kind="certificate"):
-            return _agreement(_certified_attempt(event, machine), machine)
+            return _agreement(_certified_attempt(event, machine, attempt), machine)
         case StateEvent(kind="acted", operation=StepExecuted(outcome=outcome)):
             return (
                 "acted",
@@ -89,10 +100,14 @@ def _diagnosis(best: Hypothesis) -> str:
     )
 
 
-def _certified_attempt(event: StateEvent, machine: IncidentStateMachine) -> Attempt | None:
+def _certified_attempt(
+    event: StateEvent, machine: IncidentStateMachine, number: int
+) -> Attempt | None:
     incident = machine.incidents.get(event.incident) if event.incident is not None else None
-    attempts = reversed(incident.attempts) if incident is not None else ()
-    return next((it for it in attempts if it.certificate is not None), None)
+    attempts = incident.attempts if incident is not None else ()
+    return next(
+        islice((it for it in attempts if it.certificate is not None), number - 1, None), None
+    )
 
 
 def _agreement(attempt: Attempt | None, machine: IncidentStateMachine) -> tuple[str, str] | None:

@@ -73,7 +73,7 @@ _LEAK = TourStop(
     "leak",
     {"service": "catalog", "release": "1.3.0"},
     "a leak. Catalog 1.3.0 leaks file descriptors, and would start to fail in about a minute.",
-    "forecast the failure and rolled the release back",
+    "rolled the leaking release back",
     "catalog",
     "leak",
 )
@@ -105,7 +105,7 @@ def conclusion(number: int, record: RunRecord, stops: Sequence[TourStop] = STOPS
     if record.failure or record.recover_s is None:
         return f"Incident {number} did not go as planned: {record.failure or 'not recovered'}."
     impact = (
-        "No customer's request failed"
+        "They acted on a forecast, so no customer's request failed"
         if record.prevented
         else f"Customers were served again {record.recover_s:.0f} s after the fault"
     )
@@ -141,11 +141,11 @@ def _row(stop: TourStop, record: RunRecord) -> tuple[str, str, str, str, str, st
 
 def _outage(record: RunRecord) -> str:
     """Return the time from the probe's first failed request to the recovery."""
-    if record.impact_s is None:
+    if record.impact_s is None or record.prevented:
         return "none"
     if record.recover_s is None:
         return "not recovered"
-    return _seconds(record.recover_s - record.impact_s)
+    return _seconds(max(0.0, record.recover_s - record.impact_s))
 
 
 def _seconds(value: float | None) -> str:

@@ -173,15 +173,19 @@ def _idle(state: ScreenState) -> Caption:
             BAD,
             SERVICE,
         )
-    good = f"{slo.subject}: {100 * slo.success:.0f}% of requests succeed" if slo else ""
     if slo is not None and not slo.green:
-        return Caption("NOW", "Customer requests are failing", good, WARN)
+        detail = f"{slo.subject}: requests failed or were slow in the last second"
+        return Caption("NOW", "Customer requests are failing", detail, WARN)
     users = user_facing_health(state)
     if users is not None and users.is_bad:
         return Caption("NOW", "Users are affected", f"{users.asked} is {users.word}", WARN)
     rule = f"{swarm.quorum} of {swarm.n} must agree before anything is changed"
     if failing := [it.label for it in state.services.values() if it.health in _UNHEALTHY]:
         return Caption("NOW", "No incident is open", f"Not healthy: {', '.join(failing)}", WARN)
+    if unknown := [it.label for it in state.services.values() if it.health is Health.UNKNOWN]:
+        return Caption("NOW", "No incident is open", f"No data for: {', '.join(unknown)}", INK)
+    if not state.services:
+        return Caption("NOW", "No incident is open", "No service is monitored", INK)
     return Caption("NOW", "All services are healthy", f"{words}. {rule}.", OK)
 
 

@@ -183,7 +183,7 @@ def _service(name: str, state: ScreenState) -> Card | None:
         for call in calls[:6]:
             other = call.caller if title == "called by" else call.callee
             colour = BAD if call.errors >= 0.1 else WARN if call.errors >= 0.02 else INK
-            said = f"{call.rate:.0f}/s  {call.errors:.0%} errors"
+            said = f"{call.rate:.1f}/s  {call.errors:.0%} errors"
             if not (call.rate or call.errors) or call.health is not None:
                 said = f"probe: {call.note}" if call.health is not None else "none counted"
             rows.append(fact(other, said, colour))

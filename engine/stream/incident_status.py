@@ -118,7 +118,7 @@ def incident_trend(trend: TrendRow, incident: TimedIncident) -> TrendRow:
 
 
 def slo_trend(state: ScreenState, incident: TimedIncident) -> TrendRow | None:
-    """Return the SLO probe's failures in each second around ``incident``, if it still has them.
+    """Return the SLO probe's failures in each second around ``incident``, if it has any.
 
     An incident's impact is a share of these requests. A service's trend also covers other routes,
     and its longer intervals flatten a short outage.
@@ -130,9 +130,10 @@ def slo_trend(state: ScreenState, incident: TimedIncident) -> TrendRow | None:
         return None
     failed, nothing = tuple(1_000 - it for it in slo.history), (NO_DATA,) * len(slo.history)
     end_ms = state.at_ms // 1_000 * 1_000
-    return incident_trend(
+    trend = incident_trend(
         TrendRow(slo.subject, end_ms, 1_000, nothing, failed, nothing, is_probe=False), incident
     )
+    return trend if max(trend.errors_permille, default=0) > 0 else None
 
 
 def describe_interval(trend: TrendRow) -> str:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.stream.state import (
     NO_DATA,
     Health,
+    HostRow,
     IncidentRow,
     ScreenState,
     ServiceRow,
@@ -63,6 +64,12 @@ def with_current_interval(trend: TrendRow, state: ScreenState) -> TrendRow:
         errors_permille=(*trend.errors_permille, round(1_000 * errors)),
         latency_ms=(*trend.latency_ms, NO_DATA),
     )
+
+
+def host_health(row: HostRow, state: ScreenState) -> Health:
+    """Return the health to show for a host. One whose node is unreachable counts as broken."""
+    node = state.nodes.get(row.name)
+    return Health.BROKEN if node is not None and not node.reachable else row.health
 
 
 def measures_users(state: ScreenState) -> bool:

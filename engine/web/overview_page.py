@@ -7,7 +7,7 @@ from html import escape
 from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import fleet_notices
 from engine.stream.service_names import names_of
-from engine.stream.service_status import service_traffic
+from engine.stream.service_status import host_health, service_traffic
 from engine.stream.state import (
     ChangeRow,
     Health,
@@ -98,7 +98,12 @@ def overview_page(
         "secondary": card("Warnings", items(warnings))
         + map_card(state)
         + card("Mutes and known problems", mutes)
-        + card("Hosts", table(("Host", "CPU", "Memory", "Disk"), map(_host, state.hosts.values())))
+        + card(
+            "Hosts",
+            table(
+                ("Host", "CPU", "Memory", "Disk"), (_host(it, state) for it in state.hosts.values())
+            ),
+        )
         + card("Recent changes", change_list(state.changes.values(), zone))
         + card("Not monitored", items((*gaps, *omissions))),
         "fleet": card(
@@ -164,13 +169,14 @@ def traffic_figures(state: ScreenState, row: ServiceRow) -> tuple[tuple[str, str
     )
 
 
-def _host(row: HostRow) -> tuple[str, ...]:
+def _host(row: HostRow, state: ScreenState) -> tuple[str, ...]:
     def usage(label: str, percent: int) -> str:
         meter = f'<meter max="100" value="{percent}" low="80" high="92" optimum="0" aria-label="{label}"></meter>'
         return f"{percent}%{meter}" if percent >= 0 else NOT_MEASURED
 
     note = row.note or (row.disk_mount and f"fullest disk: {row.disk_mount}")
-    badge = "" if row.is_unmeasured else health_badge(row.health)
+    health = host_health(row, state)
+    badge = "" if row.is_unmeasured and health is Health.UNKNOWN else health_badge(health)
     return (
         f"{text(row.name)} {badge}<small>{text(note)}</small>",
         usage("CPU", row.cpu),

@@ -11,7 +11,8 @@ import zipfile
 from pathlib import Path
 
 import pytest
-import yaml
+
+from chaos.drill.finished_drills import read_finished_drillsimport yaml
 
 from main import VERSION
 from tests.fleet.commands import ROOT, Up, environment
@@ -157,6 +158,7 @@ def test_one_line_runs_the_demo_from_an_empty_directory(
         for number in (1, 2, 3):
             up.wait_for(f"Incident {number} is over", 180)
         up.wait_for("verify the drill's ledger: incident-commander admin verify ", 5)
+        assert [it.failure for it in read_finished_drills(up.paths)] == [""] * 3
     finally:
         # uvx relies on the terminal to send Ctrl-C to both processes.
         code, left = up.end(signal.SIGTERM)

@@ -29,7 +29,7 @@ from controlroom.shared.incidents import brief_of, name_of, open_incidents
 from controlroom.shared.row_accessors import suspect_of
 from engine.stream.incident_status import duration_label
 from engine.stream.mutes import describe_mute, labelled_mute
-from engine.stream.service_status import service_traffic
+from engine.stream.service_status import host_health, service_traffic
 from engine.stream.state import NO_DATA, Health, HostRow, ScreenState, ServiceRow, TrendRow
 
 MAX_NAME_WIDTH = 24
@@ -163,10 +163,10 @@ def _usage(label: str, value: int) -> TextSpan:
     return TextSpan(f"{label} {'·' if value == NO_DATA else f'{value}%':>4}")
 
 
-def _host_cells(row: HostRow) -> dict[str, TextSpan]:
+def _host_cells(row: HostRow, health: Health) -> dict[str, TextSpan]:
     if row.is_unmeasured:
-        note = f"{GLYPHS[row.health]} {clean(row.note)}"
-        return {"host": TextSpan(clean(row.name)), "note": TextSpan(note, TextRole.DIM)}
+        note = TextSpan(f"{GLYPHS[health]} {clean(row.note)}", ROLES[health])
+        return {"host": TextSpan(clean(row.name)), "note": note}
     mount = f"({row.disk_mount})" if row.disk_mount not in ("", "/") else ""
     return {
         "host": TextSpan(clean(row.name)),
@@ -180,7 +180,7 @@ def _host_cells(row: HostRow) -> dict[str, TextSpan]:
 
 def host_lines(state: ScreenState, width: int) -> list[StyledLine]:
     """Return one line for each host, least healthy first."""
-    rows = sorted(state.hosts.values(), key=lambda row: (_ORDER[row.health], row.name))
+    rows = sorted(state.hosts.values(), key=lambda row: (_ORDER[host_health(row, state)], row.name))
     name = min(MAX_NAME_WIDTH, max((len(row.name) for row in rows), default=1))
     columns = columns_that_fit(
         (
@@ -196,7 +196,10 @@ def host_lines(state: ScreenState, width: int) -> list[StyledLine]:
     without_usage = (Column("host", name, 9), Column("note", 0, 9))
     return [
         table_line(
-            row.name, _host_cells(row), without_usage if row.is_unmeasured else columns, width
+            row.name,
+            _host_cells(row, host_health(row, state)),
+            without_usage if row.is_unmeasured else columns,
+            width,
         )
         for row in rows
     ]

@@ -50,9 +50,9 @@ def failing_path(state: ScreenState) -> FailingPath:
         return NO_PATH
     floor = floor_rows(state)
     cause = _cause(row, floor)
-    failing = {name for name, it in floor.bodies.items() if it.health in _FAILING} | {cause}
+    failing = {name for name, it in floor.bodies.items() if it.health in _FAILING}
     entries = _entries(state, row, floor, failing)
-    failing.update(entries)
+    failing.update((cause, *entries))
     routes = [
         it
         for it in _routes(floor, entries, cause)

@@ -332,7 +332,8 @@ def _map_label(
 
 
 def _service_subtitle(row: ServiceRow) -> str:
-    words = [f"{row.rate:.0f}/s"] if row.rate or row.counts_requests else []
+    rate = f"{row.rate:.1f}/s" if 0 < row.rate < 1 else f"{row.rate:.0f}/s"
+    words = [rate] if row.rate or row.counts_requests else []
     if row.errors >= 0.005:
         words.append(f"{row.errors:.0%} errors")
     if row.mean_ms or row.p95_ms:

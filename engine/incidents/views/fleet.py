@@ -57,14 +57,20 @@ _WORSE = (Health.UNKNOWN, Health.OK, Health.WARN, Health.BROKEN)
 def link_rows(window: SlidingWindow, now_ms: int) -> dict[str, LinkRow]:
     """Return a UI row with request rate, errors and latency for each caller-callee pair."""
     rows = {}
+    uncounted = {it.name for it in window.manifest.service if not _counts_requests(it, window)}
     for (caller, callee), series in window.links.items():
         if caller == UNKNOWN_CALLER:
             continue
         counts = _recent_counts(series, now_ms)
-        rows[f"{caller}>{callee}"] = LinkRow(
-            caller, callee, _rate(counts), _failing(counts), 0.0, _mean_ms(counts)
-        )
+        errors = _failing(counts)
+        rate = _rate(counts) if errors or callee not in uncounted else 0.0
+        rows[f"{caller}>{callee}"] = LinkRow(caller, callee, rate, errors, 0.0, _mean_ms(counts))
     return rows
+
+
+def _counts_requests(spec: ServiceSpec, window: SlidingWindow) -> bool:
+    # The proxy in front of a data store counts connections, over which any number of requests may run.
+    return not window.cadence.calls_ms or spec.kind == "http"
 
 
 def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
@@ -186,8 +192,7 @@ def _service_row(
     if spec.place and _is_node_silent(spec, window, now_ms):
         health, note, work = Health.UNKNOWN, f"{spec.place} is unreachable", ""
     run = status.generation if status is not None else None
-    # The proxy in front of a data store counts connections, over which any number of requests may run.
-    is_counted = not window.cadence.calls_ms or spec.kind == "http"
+    is_counted = _counts_requests(spec, window)
     return ServiceRow(
         name=spec.name,
         health=health,

@@ -47,6 +47,8 @@ class ProbeHistory:
         except (msgspec.DecodeError, RecursionError, UnicodeError):
             self.malformed += 1
             return
+        if self.is_silent(second.unix_ms):
+            self._seconds.clear()  # The history has one entry for each second, and no gaps.
         if not self._seconds or self._seconds[-1].green != second.green:
             self._since_ms = second.unix_ms
         self._seconds.append(second)

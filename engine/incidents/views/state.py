@@ -217,7 +217,7 @@ class Projection:
         return ScreenState(
             at_ms=now_ms,
             swarm=replace(swarm, ledger_fault=ledger_fault and tuple(ledger_fault)),
-            slo=self._probe.row(),
+            slo=None if self._probe.is_silent(now_ms) else self._probe.row(),
             incident=row_of(incident) if incident is not None else None,
             beside={it.key: row_of(it) for it in other_open_incidents(incident, council)},
             services=services,

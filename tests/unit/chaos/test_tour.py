@@ -69,7 +69,7 @@ def test_the_full_tour_adds_a_foreseeable_leak_and_ends_with_a_faulty_agent():
 def test_the_table_shows_outages_failures_and_incidents_that_did_not_run():
     records = [
         record_with(impact_s=0.5, recover_s=8.0),
-        record_with(recover_s=4.0, prevented=True),
+        record_with(impact_s=9.0, recover_s=4.0, prevented=True),
         record_with(impact_s=0.5, failure="not recovered"),
     ]
 
@@ -85,5 +85,6 @@ def test_a_leak_that_failed_requests_is_not_reported_as_prevented():
     late = tour.conclusion(3, record_with(impact_s=30.0, recover_s=31.0), tour.FULL_TOUR)
     early = tour.conclusion(3, record_with(recover_s=31.0, prevented=True), tour.FULL_TOUR)
 
+    assert "forecast" not in late
     assert "served again 31 s after the fault" in late
-    assert "No customer's request failed" in early
+    assert "on a forecast, so no customer's request failed" in early

@@ -9,6 +9,8 @@ from controlroom.console.draw.drills import progress_lines
 from controlroom.console.draw.overview import host_lines, service_lines
 from controlroom.console.draw.timeline import short_timeline_lines
 from controlroom.shared.incidents import DisplayedIncident
+from controlroom.window.captions import _idle
+from engine.incidents.views.probe import ProbeHistory
 from engine.stream.labels import required_votes
 from engine.stream.state import (
     NO_DATA,
@@ -17,6 +19,8 @@ from engine.stream.state import (
     FinishedDrill,
     Health,
     HostRow,
+    NodeRole,
+    NodeRow,
     ScreenState,
     ServiceRow,
     SloRow,
@@ -24,6 +28,7 @@ from engine.stream.state import (
     TrendRow,
 )
 from engine.web.incident_page import PageExtras, incident_page, view_of_row
+from tests.cluster_harness import MANIFEST
 from tests.console.briefed_states import quiet, waiting
 
 FAILING = SloRow(
@@ -99,3 +104,31 @@ def test_the_chart_of_a_new_incident_has_the_errors_of_the_unfinished_interval()
 
     assert "payments errors  max 97%" in brief_text(state)
     assert "peak 97%" in page.parts["primary"]
+
+
+def test_a_probe_without_failures_does_not_replace_the_chart_of_the_failing_service() -> None:
+    green = SloRow("checkout", green=True, held_ms=90_000, success=1, history=(1_000,) * 90)
+    assert "payments errors" in brief_text(replace(waiting(), slo=green))
+
+
+def test_an_unreachable_host_is_broken_and_not_just_unmeasured() -> None:
+    host = HostRow("app2", Health.UNKNOWN, NO_DATA, NO_DATA, NO_DATA, "", "unreachable")
+    node = NodeRow("app2", NodeRole.NODE, False, 0, "", None, False, (), ())
+    state = replace(quiet(), hosts={"app2": host}, nodes={"app2": node})
+
+    assert host_lines(state, 70)[0].text.strip() == "app2 ✖ unreachable"
+
+
+def test_the_slo_is_not_held_across_a_silence_of_its_probe() -> None:
+    history = ProbeHistory(MANIFEST.objective)
+    for second in (*range(60), 200, 201):
+        history.add(b'{"unix_ms": %d, "good": 5, "bad": 0, "green": true}' % (1_000 * second))
+
+    assert (history.row().held_ms, len(history.row().history)) == (2_000, 2)
+
+
+def test_the_window_does_not_call_services_without_data_healthy() -> None:
+    services = {it: replace(row, health=Health.UNKNOWN) for it, row in quiet().services.items()}
+    state = replace(quiet(), services=services, incident=None)
+
+    assert _idle(state).sub.startswith("No data for: ")

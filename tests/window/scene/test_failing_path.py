@@ -114,3 +114,8 @@ def test_the_card_and_the_scene_mark_the_cause_with_a_symbol_and_a_word() -> Non
     for line in ("! orders  affected", "✖ db  cause", "✖ orders → db: timeout"):
         assert line in card_text(incident_card(state))
     assert "✖ db · cause" in [it.title for it in labels(frame, eye)]
+
+
+def test_a_forecast_for_the_entry_service_makes_no_path() -> None:
+    state = replace(fleet(SHOP, ""), incident=replace(INCIDENT, suspect="proxy"))
+    assert failing_path(state) == NO_PATH
