@@ -11,9 +11,9 @@ import zipfile
 from pathlib import Path
 
 import pytest
+import yaml
 
-from chaos.drill.finished_drills import read_finished_drillsimport yaml
-
+from chaos.drill.finished_drills import read_finished_drills
 from main import VERSION
 from tests.fleet.commands import ROOT, Up, environment
 

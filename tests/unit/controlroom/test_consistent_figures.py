@@ -129,6 +129,6 @@ def test_the_slo_is_not_held_across_a_silence_of_its_probe() -> None:
 
 def test_the_window_does_not_call_services_without_data_healthy() -> None:
     services = {it: replace(row, health=Health.UNKNOWN) for it, row in quiet().services.items()}
-    state = replace(quiet(), services=services, incident=None)
+    state = replace(quiet(), services=services, incident=None, slo=None, links={})
 
     assert _idle(state).sub.startswith("No data for: ")
