@@ -49,7 +49,8 @@ class NarratedDrills:
         try:
             await self._tour(tour.FULL_TOUR, shows_progress=True)
         except DrillFailed as error:
-            self._narrate(Narration(f"The drill could not run: {error}.", passed=False))
+            text = f"The drill could not run: {error}."
+            self._narrate(Narration(text, passed=False, banner=text))
             stop = tour.FULL_TOUR[len(self.records)]
             self.records.append(aborted_run_record(stop.experiment, "swarm", 1, None, str(error)))
         self._report("")
@@ -70,7 +71,8 @@ class NarratedDrills:
                 shows_progress=shows_progress,
             )
             conclusion = tour.conclusion(number, record, stops)
-            self._narrate(Narration(conclusion, passed=not record.failure))
+            banner = tour.banner(number, record, stops) if shows_progress else ""
+            self._narrate(Narration(conclusion, passed=not record.failure, banner=banner))
             if record.failure:
                 return
 

@@ -27,6 +27,8 @@ class Narration(msgspec.Struct, frozen=True):
     """The result that the text reports. None for the announcement of a drill."""
     target: str = ""
     """The service that an announcement names as the drill's target."""
+    banner: str = ""
+    """What every view shows about a result, until the next drill begins."""
 
 
 def write_narration(paths: DataPaths, narration: Narration) -> None:

@@ -73,7 +73,7 @@ class DrillLauncher:
             if runs and told.passed is None:
                 return DrillRow(runs, told.text, self._offered(), target=told.target)
             if not runs and told.passed is not None:
-                return DrillRow(runs, "", self._offered(), told.text, told.passed)
+                return DrillRow(runs, told.banner, self._offered(), told.text, told.passed)
         if runs:
             if self._listening is None or self._listening.done():
                 self._times = None  # ``lab drill`` started this drill, and reports its own times.

@@ -118,6 +118,19 @@ def conclusion(number: int, record: RunRecord, stops: Sequence[TourStop] = STOPS
     return text
 
 
+def banner(number: int, record: RunRecord, stops: Sequence[TourStop]) -> str:
+    """Return what the screens show after an incident. After the last one, it says that the tour is over."""
+    if record.failure:
+        return f"{conclusion(number, record, stops)} The tour has stopped."
+    if number < len(stops):
+        return conclusion(number, record, stops)
+    quarantine = "".join(f" and quarantined the faulty {it}" for it in record.convicted)
+    return (
+        f"The tour is over. The agents fixed all {len(stops)} incidents{quarantine}. "
+        "Look around, or quit to see the table of results."
+    )
+
+
 def results_table(stops: Sequence[TourStop], records: Sequence[RunRecord]) -> list[str]:
     """Return the lines of a table with one row for each stop, including those that did not run."""
     rows = [_HEADINGS, *(_row(*it) for it in zip(stops, records, strict=False))]

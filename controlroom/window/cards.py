@@ -393,6 +393,9 @@ def notice_rows(state: ScreenState, wide: int = 64, approval: str = "") -> tuple
         rows.append(text("‖ FROZEN  all automation is stopped", WARN))
     if state.drill is not None and state.drill.running:
         rows += wrapped(f"⚡ DRILL  {state.drill.text}", KINDS["prepare"].colour, 12, wide)
+    elif state.drill is not None and state.drill.text:
+        mark, colour = ("✓", OK) if state.drill.passed else ("✖", BAD)
+        rows += wrapped(f"{mark} {state.drill.text}", colour, 12, wide)
     for notice in state.notices[:4]:
         rows += wrapped(f"! {approval if notice == request else notice}", WARN, 3, wide)
     for warning in list(state.warnings.values())[:2]:

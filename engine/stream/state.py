@@ -337,6 +337,7 @@ class DrillRow(StreamRow, frozen=True):
 
     running: bool
     text: str = ""
+    """The banner. Between drills, only the demo's tour has one."""
     offers: tuple[str, ...] = ()
     """The available drills, each as a name and a description: ``quiet nothing is broken``."""
     last: str = ""

@@ -15,8 +15,8 @@ from engine.stream.state import ScreenState
 from lab.bench.console_picture import render
 
 NAME = "tour"
-STEP_NS = 3_000_000_000
-"""The recorded time between two frames."""
+STEP_NS, QUIET_STEP_NS = 2_000_000_000, 6_000_000_000
+"""The recorded time between two frames, with and without an open incident."""
 FRAME_S = 1.0
 MAX_FRAMES = 100
 _CELLS = re.compile(r'(?s)(<g transform="translate\(9, 41\)"[^>]*>)(.*)(</g>\s*</g>\s*</svg>)')
@@ -36,15 +36,30 @@ def tour_svg(ledger: Path) -> str:
     if start is None:
         raise Malformed(f"{ledger}: no drill was recorded. Use the ledger that demo --tour names")
     times = [it.at_ns for it in frames]
-    moments = range(start.at_ns, times[-1] + STEP_NS, STEP_NS)[:MAX_FRAMES]
-    return animate([_picture(frames[bisect_right(times, at) - 1].state) for at in moments])
+    states: list[ScreenState] = []
+    shown_ns = -QUIET_STEP_NS
+    for at_ns in range(start.at_ns, times[-1] + STEP_NS, STEP_NS):
+        state = frames[bisect_right(times, at_ns) - 1].state
+        is_new = not states or _drill_text(state) != _drill_text(states[-1])
+        if is_new or _has_open_incident(state) or at_ns - shown_ns >= QUIET_STEP_NS:
+            # A new narration stays for two frames, so that it can be read.
+            states += [state] * (1 + is_new)
+            shown_ns = at_ns
+    return animate([_picture(it) for it in states[:MAX_FRAMES]])
+
+
+def _drill_text(state: ScreenState) -> str:
+    return state.drill.text if state.drill else ""
+
+
+def _has_open_incident(state: ScreenState) -> bool:
+    return state.incident is not None and not state.incident.closed_ms
 
 
 def _picture(state: ScreenState) -> str:
     """Render the view that an operator would open: the open incident, or else the overview."""
-    is_open = state.incident is not None and not state.incident.closed_ms
     recording = StreamRecording(NAME, (RecordedState(0, state),))
-    return asyncio.run(render(recording, "2" if is_open else "1"))
+    return asyncio.run(render(recording, "2" if _has_open_incident(state) else "1"))
 
 
 def animate(pictures: Sequence[str]) -> str:

@@ -209,7 +209,10 @@ def banner_lines(
     notices = [f"▲ {clean(notice)}" for notice in fleet_notices(state)]
     said += [(it, TextRole.WARN) for it in notices]
     if state.drill is not None and state.drill.running:
-        said.append((f"◇ drill {clean(state.drill.text)}".rstrip(), TextRole.ACCENT))
+        said.append((f"◇ drill: {clean(state.drill.text)}".rstrip(": "), TextRole.ACCENT))
+    elif state.drill is not None and state.drill.text:
+        mark, role = ("✓", TextRole.OK) if state.drill.passed else ("✖", TextRole.BROKEN)
+        said.append((f"{mark} {clean(state.drill.text)}", role))
     asked = _question(store, width)
     room = max(1, limit - len(asked))
     more = f" (and {len(said) - room} more notices)" if len(said) > room else ""

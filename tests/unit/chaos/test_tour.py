@@ -16,8 +16,10 @@ from chaos.drill.active_marker import (
 from chaos.drill.engine_drills import DRILL_BANNER, DrillLauncher
 from chaos.drill.environment import manifest_path, prepare_data_dir
 from chaos.drill.measurement import aborted_run_record
+from controlroom.window.cards import Card, card_text, notice_rows
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.types import FaultKind
+from engine.stream.state import ScreenState
 
 
 def test_the_tour_has_a_crash_a_bad_release_and_a_lock() -> None:
@@ -88,3 +90,15 @@ def test_a_leak_that_failed_requests_is_not_reported_as_prevented():
     assert "forecast" not in late
     assert "served again 31 s after the fault" in late
     assert "on a forecast, so no customer's request failed" in early
+
+
+def test_every_view_shows_that_the_tour_is_over(tmp_path, monkeypatch):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    paths = prepare_data_dir(manifest_path("shop"), DRILL_RULES)
+    record = record_with(recover_s=3.0, convicted=("diagnosis-1",))
+    write_narration(paths, Narration("", True, banner=tour.banner(4, record, tour.FULL_TOUR)))
+
+    rows = notice_rows(ScreenState(drill=DrillLauncher(paths).row), 200)
+
+    assert card_text(Card("", rows)).split("✓ ")[1].startswith("The tour is over.")
+    assert "quarantined the faulty diagnosis-1" in card_text(Card("", rows))
