@@ -40,7 +40,7 @@ COMPUTING := $(filter-out $(CORE_TESTS) $(HAVE_DEADLINES:%=tests/%.py),$(wildcar
 	$(patsubst %,tests/aws/test_%.py,assembly connected_stacks templates permissions optional_stacks seam tunnel_stack) tests/unit/bench/test_responder_comparison.py tests/unit/bench/test_plan_assessment.py
 listed = $(shell sed 's/\#.*//' $(1))
 # The files that `make test` leaves to `make test-rest`, and the one live incident that it runs.
-SLOW := $(filter-out $(CORE_TESTS),$(wildcard $(call listed,tests/slow.txt)))
+SLOW := $(filter-out $(CORE_TESTS),$(call listed,tests/slow.txt))
 INCIDENT := tests/fleet/test_connect.py::test_connect_discovers_monitors_and_fixes_services_and_leaks_no_password
 # What `test-tier` runs. These values select all tests, and `make test-rest` narrows them.
 UNIT := $(patsubst %,--ignore=%,$(CORE_TESTS) $(COMPUTING))
@@ -91,6 +91,7 @@ test-full: full-tools ## Runs every test except the soak tests. It needs root.
 # Live tests (marker `fleet`) mostly wait for real processes, so the CPU-bound tests run beside them at idle priority.
 # Every part runs even if another fails, so that one run shows all failures.
 test-tier: $(EVERYTHING) screen
+	$(if $(and $(UNIT),$(COMPUTING_FILES)),,$(error without a list of files, pytest would run every test))
 	@mkdir -p build
 	@echo "== tests without processes"
 	@code=0; $(BIN)/python -m pytest -m "not fleet" -n 2 --dist worksteal $(UNIT) \

@@ -6,6 +6,7 @@ import os
 import shutil
 import signal
 import sys
+from collections.abc import Sequence
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from chaos.drill import environment, tour
 from chaos.drill.agent_kill import KILL_SHARE, KILL_SHARE_SWARM_SIZE
 from chaos.drill.environment import PROJECT, DrillEnvironment, EnvironmentFailure
 from chaos.drill.experiments import ExperimentPlan, UnknownExperiment, plan_experiment
+from chaos.drill.measurement import RunRecord
 from chaos.drill.tour import TOUR
 from engine.cli import CommandError
 from engine.cli.component import swarm_size
@@ -275,18 +277,26 @@ async def _full_tour(args: argparse.Namespace, *, plain: bool) -> int:
     for line in (*held_back, "", *tour.results_table(tour.FULL_TOUR, drills.records)):
         _print_line(line)
     _check_fleet(ended_by)
-    if any(it.failure for it in drills.records):
+    screen_code = screen.returncode if screen is not None and ended_by == "screen" else None
+    return tour_exit_code(drills.records, screen_code)
+
+
+def tour_exit_code(records: Sequence[RunRecord], screen_code: int | None) -> int:
+    """Return the exit code of a tour. ``screen_code`` is that of the UI client whose exit ended it.
+
+    Raises:
+        EnvironmentFailure: That client crashed before the tour was complete.
+    """
+    if any(it.failure for it in records):
         return 1
-    if len(drills.records) == len(tour.FULL_TOUR):
+    if len(records) == len(tour.FULL_TOUR) or screen_code == 0:
         return 0
-    if ended_by != "screen" or screen is None:
+    if screen_code in (None, INTERRUPTED, -signal.SIGINT):
         return INTERRUPTED
-    if screen.returncode not in (0, INTERRUPTED):
-        raise EnvironmentFailure(
-            f"the {'window' if plain else 'console'} exited with {screen.returncode} during the "
-            f"tour; to run it without one: {COMMAND} demo --tour --plain"
-        )
-    return 0
+    raise EnvironmentFailure(
+        f"the console or the window exited with {screen_code} during the tour; "
+        f"to run it without them: {COMMAND} demo --tour --plain"
+    )
 
 
 def _prepare(

@@ -97,7 +97,7 @@ def _about_incident(
         screens["status"] = next(it for it in lines if it.endswith(f"show {listed.number}"))
     if missing := [name for name, it in screens.items() if row.brief.state[:30] not in it]:
         yield "an incident has two states", f"{row.brief.state} is not in: {missing}"
-    patterns = {"window": rf"(?m)  (?:took|for) {DURATION}$"}
+    patterns = {"window": rf"(?m)  {'took' if row.closed_ms else 'for'} {DURATION}$"}
     if row.closed_ms:
         page = history_page(IncidentHistory(incidents=(listed,)), 7, UTC)
         screens["web history"] = _text(page.parts["incidents"])

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from chaos.cli.up import tour_exit_code
 from chaos.drill import tour
 from chaos.drill.active_marker import (
     Narration,
@@ -14,7 +15,7 @@ from chaos.drill.active_marker import (
     write_narration,
 )
 from chaos.drill.engine_drills import DRILL_BANNER, DrillLauncher
-from chaos.drill.environment import manifest_path, prepare_data_dir
+from chaos.drill.environment import EnvironmentFailure, manifest_path, prepare_data_dir
 from chaos.drill.measurement import aborted_run_record
 from controlroom.window.cards import Card, card_text, notice_rows
 from engine.consensus.cluster.policy import DRILL_RULES
@@ -102,3 +103,14 @@ def test_every_view_shows_that_the_tour_is_over(tmp_path, monkeypatch):
 
     assert card_text(Card("", rows)).split("✓ ")[1].startswith("The tour is over.")
     assert "quarantined the faulty diagnosis-1" in card_text(Card("", rows))
+
+
+def test_the_exit_code_distinguishes_a_failure_a_signal_and_a_user_who_quits():
+    passed, failed = record_with(), record_with(failure="not recovered")
+
+    assert tour_exit_code([passed] * 4, None) == 0
+    assert tour_exit_code([passed, failed], 0) == 1
+    assert tour_exit_code([passed], None) == 130
+    assert tour_exit_code([passed], 0) == 0
+    with pytest.raises(EnvironmentFailure, match="exited with -6 during the tour"):
+        tour_exit_code([], -6)
