@@ -56,6 +56,8 @@ CHECKS := check-format check-lint check-mypy check-basedpyright check-imports ch
 help: ## Lists these targets.
 	@sed -n 's/^\([a-z-]*\):.* ## /\1|/p' Makefile | awk -F'|' '{ printf "  make %-19s %s\n", $$1, $$2 }'
 
+run inspect connect window: export INCIDENT_COMMANDER_COMMAND := $(BIN)/python main.py
+
 # exec: no shell stays between the terminal and the program, so stdin and Ctrl-C reach it untouched.
 run: $(VENV)/.base ## Shows four real faults and their fixes in a demo shop, in about three minutes.
 	@exec $(BIN)/python main.py demo --tour

@@ -1,6 +1,7 @@
 """Runs the drills of the ``demo`` command, and reports them as text and to the UI clients."""
 
 import asyncio
+import os
 from collections.abc import Callable, Sequence
 
 from chaos.drill import tour
@@ -9,7 +10,7 @@ from chaos.drill.environment import DrillEnvironment
 from chaos.drill.experiments import ExperimentPlan
 from chaos.drill.measurement import RunRecord, aborted_run_record
 from chaos.drill.report import run_line
-from chaos.drill.run import Drill, DrillFailed
+from chaos.drill.run import RECOVERY_CAP_S, Drill, DrillFailed
 from engine.core.installation import COMMAND
 
 READING_TIME_S = 4.0
@@ -29,6 +30,8 @@ class NarratedDrills:
         self._in_console = in_console
         self.records: list[RunRecord] = []
         """The results of the drills that have ended."""
+        self.started = 0
+        """The number of a tour's incidents that have been announced."""
 
     async def run(self, plan: ExperimentPlan | None, agent_fault: str | None) -> None:
         """Run ``plan``, or the short tour if there is none, and print where its ledger is."""
@@ -53,6 +56,9 @@ class NarratedDrills:
             self._narrate(Narration(text, passed=False, banner=text))
             stop = tour.FULL_TOUR[len(self.records)]
             self.records.append(aborted_run_record(stop.experiment, "swarm", 1, None, str(error)))
+        has_failed = any(it.failure for it in self.records)
+        if has_failed and (hint := tour.overload_hint(os.getloadavg()[0], os.cpu_count() or 1)):
+            self._report(hint)
         self._report("")
         self._report_ledger()
 
@@ -62,11 +68,12 @@ class NarratedDrills:
             self._report(f"read the incident report: {COMMAND} incident show --ledger {ledger}")
 
     async def _tour(self, stops: Sequence[tour.TourStop], *, shows_progress: bool) -> None:
+        cap_s = tour.RECOVERY_CAP_S if shows_progress else RECOVERY_CAP_S
         for number, stop in enumerate(stops, 1):
             if number > 1:
                 await asyncio.sleep(READING_TIME_S * self._in_console)
             record = await self._drill(
-                Drill(self._running, stop.plan(), "swarm", stop.agent_fault),
+                Drill(self._running, stop.plan(), "swarm", stop.agent_fault, cap_s),
                 Narration(tour.announcement(number, stops), target=stop.target),
                 shows_progress=shows_progress,
             )
@@ -85,6 +92,7 @@ class NarratedDrills:
                 if shows_progress:
                     self._report("")
                 self._narrate(announcement)
+                self.started += 1
             record = await (self._run_with_progress(drill) if shows_progress else drill.run())
             await drill.let_customers_return()
         finally:

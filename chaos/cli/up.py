@@ -274,7 +274,11 @@ async def _full_tour(args: argparse.Namespace, *, plain: bool) -> int:
         if screen is None:
             touring.add_done_callback(lambda _: stop.set())
         ended_by = await _wait_for_shutdown(running, screen, stop)
-    for line in (*held_back, "", *tour.results_table(tour.FULL_TOUR, drills.records)):
+    for line in (
+        *held_back,
+        "",
+        *tour.results_table(tour.FULL_TOUR, drills.records, drills.started),
+    ):
         _print_line(line)
     _check_fleet(ended_by)
     screen_code = screen.returncode if screen is not None and ended_by == "screen" else None

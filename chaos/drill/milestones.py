@@ -15,6 +15,7 @@ from engine.core.types import (
     IncidentDiagnosed,
     IncidentOpened,
     OutcomeKind,
+    RevertChange,
     StepExecuted,
 )
 from engine.incidents.views.operation_text import anomaly_in_words, hypothesis_in_words
@@ -113,6 +114,11 @@ def _certified_attempt(
 def _agreement(attempt: Attempt | None, machine: IncidentStateMachine) -> tuple[str, str] | None:
     if attempt is None or attempt.certificate is None:
         return None
-    actions = [describe_action(it, over=False) for it in attempt.certificate.plan.actions]
+    actions = [
+        f"undo the change of {it.service}"
+        if isinstance(it, RevertChange)
+        else describe_action(it, over=False)
+        for it in attempt.certificate.plan.actions
+    ]
     signers = f"{len(attempt.certificate.signatures)} of {len(machine.genesis.agents)} agents"
     return "agreed", f"{signers} signed: {join_with_and(actions)}"

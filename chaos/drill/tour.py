@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from chaos.drill.experiments import ExperimentPlan, build_expectation, find_experiment
-from chaos.drill.measurement import RunRecord
+from chaos.drill.measurement import GREEN_SECONDS, RunRecord
 
 TOUR = "demo"
 """The name of the short tour, ``STOPS``, as a value of ``demo --drill``."""
@@ -12,8 +12,11 @@ ONSET_MS = 2_000
 """Time to read the announcement before the fault is injected."""
 CONFLICTING_VOTES = "byzantine:conflicting_votes"
 INTRODUCTION = (
-    "Five agents are learning the shop's normal traffic. The first fault follows in half a minute."
+    "Five agents are learning the shop's normal traffic. Four of them must sign each fix. "
+    "The first fault follows in half a minute."
 )
+RECOVERY_CAP_S = 150.0
+"""How long an incident of the full tour may take. It is generous, because the machine may be slow."""
 
 
 class TourStop(NamedTuple):
@@ -79,7 +82,7 @@ _LEAK = TourStop(
 )
 _CRASH_WITH_FAULTY_AGENT = _CRASH._replace(
     announcement="a crash and a faulty agent. Payments is killed while one agent sends "
-    "conflicting votes.",
+    "conflicting votes. This is why there are five: any four can fix it, and no single one can.",
     title="crash, faulty agent",
     agent_fault=CONFLICTING_VOTES,
 )
@@ -103,11 +106,14 @@ def announcement(number: int, stops: Sequence[TourStop] = STOPS) -> str:
 def conclusion(number: int, record: RunRecord, stops: Sequence[TourStop] = STOPS) -> str:
     """Return the text that reports how an incident ended, from its measurements."""
     if record.failure or record.recover_s is None:
-        return f"Incident {number} did not go as planned: {record.failure or 'not recovered'}."
+        reason = record.failure
+        if record.carried_out and not record.recovered:
+            reason = f"the shop never served every request for {GREEN_SECONDS} s in a row"
+        return f"Incident {number} did not go as planned: {reason or 'not recovered'}."
     impact = (
         "They acted on a forecast, so no customer's request failed"
         if record.prevented
-        else f"Customers were served again {record.recover_s:.0f} s after the fault"
+        else f"The outage lasted {_outage(record)}"
     )
     text = (
         f"Incident {number} is over. The agents {stops[number - 1].fix}. "
@@ -124,17 +130,33 @@ def banner(number: int, record: RunRecord, stops: Sequence[TourStop]) -> str:
         return f"{conclusion(number, record, stops)} The tour has stopped."
     if number < len(stops):
         return conclusion(number, record, stops)
-    quarantine = "".join(f" and quarantined the faulty {it}" for it in record.convicted)
+    quarantine = "".join(
+        f" and quarantined the faulty {it}, which is now replaced" for it in record.convicted
+    )
     return (
         f"The tour is over. The agents fixed all {len(stops)} incidents{quarantine}. "
         "Look around, or quit to see the table of results."
     )
 
 
-def results_table(stops: Sequence[TourStop], records: Sequence[RunRecord]) -> list[str]:
-    """Return the lines of a table with one row for each stop, including those that did not run."""
+def overload_hint(load: float, cores: int) -> str:
+    """Return a likely reason for a failed tour if the machine is overloaded, or else ""."""
+    if load < 3 * cores:
+        return ""
+    return (
+        f"The load average is {load:.0f} on {cores} cores. Stop other work, and run the demo again."
+    )
+
+
+def results_table(
+    stops: Sequence[TourStop], records: Sequence[RunRecord], started: int = 0
+) -> list[str]:
+    """Return the lines of a table with one row for each stop. ``started`` counts those that have begun."""
     rows = [_HEADINGS, *(_row(*it) for it in zip(stops, records, strict=False))]
-    rows += [(it.title, "not run", "", "", "", "") for it in stops[len(records) :]]
+    rows += [
+        (it.title, "interrupted" if index < started else "not run", "", "", "", "")
+        for index, it in enumerate(stops[len(records) :], len(records))
+    ]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
 
@@ -158,7 +180,10 @@ def _outage(record: RunRecord) -> str:
         return "none"
     if record.recover_s is None:
         return "not recovered"
-    return _seconds(max(0.0, record.recover_s - record.impact_s))
+    outage_s = record.recover_s - record.impact_s
+    return (
+        _seconds(outage_s) if outage_s >= 1 else "under 1 s"
+    )  # A recovery is dated to the second.
 
 
 def _seconds(value: float | None) -> str:

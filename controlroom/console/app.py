@@ -217,7 +217,11 @@ class ConsoleApp(App[ExitChoice]):
         """Show the engine's new replies to commands, and redraw what changed since the last frame."""
         for reply in self.store.replies():
             self._hand.tell(reply)
+        drill = self.store.live.drill
+        has_banner = drill is not None and not drill.running and bool(drill.text)
         for said in self.store.news():
+            if has_banner:  # It shows the same result.
+                continue
             words = f"drill finished: {said.text}"
             self.notify(words, severity="information" if said.good else "error", timeout=10)
         now_ns = self._monotonic_ns()

@@ -89,7 +89,7 @@ def test_a_leak_that_failed_requests_is_not_reported_as_prevented():
     early = tour.conclusion(3, record_with(recover_s=31.0, prevented=True), tour.FULL_TOUR)
 
     assert "forecast" not in late
-    assert "served again 31 s after the fault" in late
+    assert "The outage lasted 1.0 s" in late
     assert "on a forecast, so no customer's request failed" in early
 
 
@@ -114,3 +114,12 @@ def test_the_exit_code_distinguishes_a_failure_a_signal_and_a_user_who_quits():
     assert tour_exit_code([passed], 0) == 0
     with pytest.raises(EnvironmentFailure, match="exited with -6 during the tour"):
         tour_exit_code([], -6)
+
+
+def test_an_incident_that_has_begun_is_reported_as_interrupted():
+    rows = tour.results_table(tour.FULL_TOUR, [], started=1)[1:3]
+
+    assert [" ".join(it.split()) for it in rows] == [
+        "bad release interrupted",
+        "database lock not run",
+    ]
