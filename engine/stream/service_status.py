@@ -5,20 +5,28 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.core.types import MuteKind
 from engine.stream.state import (
     NO_DATA,
     Health,
     HostRow,
     IncidentRow,
+    MuteRow,
     ScreenState,
     ServiceRow,
     SiteRow,
     SloRow,
     TrendRow,
+    WorkRow,
 )
 
 WARN_SHARE = 0.02
 """The share of failed requests from which a service is no longer healthy."""
+BROKEN_SHARE = 0.1
+"""The share of failed requests from which a service is broken, unless they are too few to tell."""
+BROKEN_MIN_RATE = 0.5
+"""The failed requests per second that are enough without an outage: three in six seconds."""
+PROGRESS_UNKNOWN = "running; progress unknown"
 REQUESTS_FAIL, PROBES_FAIL = "requests fail", "user probe fails"
 
 
@@ -79,27 +87,108 @@ def measures_users(state: ScreenState) -> bool:
     return state.slo is not None or is_probed or is_counted
 
 
+def site_mute(state: ScreenState, site: SiteRow) -> MuteRow | None:
+    """Return a site's mute. The mutes of the services that fail to serve it also cover the site."""
+    mute = state.mutes.get(MuteKind.SITE.target(site.name))
+    of_services = [state.mutes.get(MuteKind.SERVICE.target(it)) for it in site.failing_services]
+    return of_services[0] if mute is None and of_services and all(of_services) else mute
+
+
 def with_service_status(state: ScreenState) -> ScreenState:
-    """Return ``state`` in which no service is healthy while another part of the state contradicts that.
+    """Return ``state`` in which no service looks healthier than another part of the state shows.
 
     A service's own checks can pass although it causes an open incident, its site is down or its
-    requests fail. It is then degraded, with that reason as its note.
+    requests fail. It is then degraded, with that reason as its note, or broken if the failure is severe.
     """
     marked: dict[str, ServiceRow] = {}
     for name, reason in _problems(state):
         row = state.services.get(name)
         if row is not None and row.health is Health.OK and name not in marked:
             marked[name] = replace(row, health=Health.WARN, note=reason)
-    return replace(state, services=state.services | marked) if marked else state
+    state = _with_services(state, marked)
+    return _with_worker_status(_with_services(state, {it.name: it for it in _broken(state)}))
+
+
+def _with_services(state: ScreenState, rows: dict[str, ServiceRow]) -> ScreenState:
+    return replace(state, services=state.services | rows) if rows else state
+
+
+def _open_incidents(state: ScreenState) -> list[IncidentRow]:
+    rows = (state.incident, *state.beside.values())
+    return [it for it in rows if it is not None and not it.closed_ms and it.status != "claimed"]
+
+
+def _broken(state: ScreenState) -> Iterator[ServiceRow]:
+    """Yield, as broken, the degraded services that fail many requests or are the cause of an outage.
+
+    What is muted stays degraded, so that it does not change the exit code of ``status``.
+    """
+    for row in state.services.values():
+        if row.health is not Health.WARN or row.worked_on:
+            continue
+        incidents = [
+            it for it in _open_incidents(state) if row.name in (it.suspect, *(it.services or ()))
+        ]
+        sites = [
+            it
+            for it in state.sites.values()
+            if row.name in it.failing_services or (it.failing_services and it.proxy == row.name)
+        ]
+        unmuted = [
+            it for it in incidents if not any(it.key in m.incidents for m in state.mutes.values())
+        ]
+        is_in_outage = bool(unmuted) or any(site_mute(state, it) is None for it in sites)
+        if (incidents or sites) and not is_in_outage:
+            continue
+        # Such a note means that the service's own checks pass.
+        is_only_named = any(row.note == incident_note(it, row.name) for it in incidents)
+        errors = service_traffic(state, row).errors or 0.0
+        if errors >= BROKEN_SHARE and (is_in_outage or errors * row.rate >= BROKEN_MIN_RATE):
+            note = REQUESTS_FAIL if is_only_named else row.note
+            yield replace(row, health=Health.BROKEN, note=note)
+        elif not is_only_named and any(
+            it.suspect == row.name and it.cause_status == "confirmed" and it.hurts_users
+            for it in unmuted
+        ):
+            yield replace(row, health=Health.BROKEN)
+
+
+def _with_worker_status(state: ScreenState) -> ScreenState:
+    """Make the two rows of each worker agree, if its process runs and its progress is unknown."""
+    services: dict[str, ServiceRow] = {}
+    work: dict[str, WorkRow] = {}
+    for key, worker in state.work.items():
+        row = state.services.get(worker.service)
+        if worker.kind != "worker" or worker.health is not Health.UNKNOWN or row is None:
+            continue
+        if row.health is not Health.OK:
+            continue
+        if failing := _failing_dependency(state, row.name):
+            note = f"depends on {failing.label}, which is failing"
+            services[row.name] = replace(row, health=Health.WARN, note=note)
+            detail = "; ".join(filter(None, (note, worker.detail)))
+            work[key] = replace(worker, health=Health.WARN, detail=detail)
+        elif not row.note:
+            services[row.name] = replace(row, note=PROGRESS_UNKNOWN)
+    return _with_services(replace(state, work=state.work | work) if work else state, services)
+
+
+def _failing_dependency(state: ScreenState, name: str) -> ServiceRow | None:
+    """Return a service that ``name`` calls, and that is broken and not muted."""
+    for caller, callee in state.map.connections if state.map else ():
+        row = state.services.get(callee) if caller == name else None
+        if (
+            row
+            and row.health is Health.BROKEN
+            and MuteKind.SERVICE.target(callee) not in state.mutes
+        ):
+            return row
+    return None
 
 
 def _problems(state: ScreenState) -> Iterator[tuple[str, str]]:
     """Yield services with the reason why they are not healthy, the most specific reasons first."""
-    incidents = [
-        it
-        for it in (state.incident, *state.beside.values())
-        if it is not None and not it.closed_ms and it.status != "claimed"
-    ]
+    incidents = _open_incidents(state)
     yield from ((it.suspect, incident_note(it, it.suspect)) for it in incidents if it.suspect)
     down = [it for it in state.sites.values() if it.failing_services]
     for name in {name for it in down for name in it.failing_services}:

@@ -5,7 +5,13 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from engine.core.types import MuteKind, MuteOrigin
-from engine.stream.service_status import PROBES_FAIL, REQUESTS_FAIL, incident_note, outage_note
+from engine.stream.service_status import (
+    PROBES_FAIL,
+    REQUESTS_FAIL,
+    incident_note,
+    outage_note,
+    site_mute,
+)
 from engine.stream.state import Health, MapLine, MuteRow, ScreenState, ServiceRow, SiteRow
 
 STATE_WORDS = {
@@ -56,11 +62,7 @@ class MapStatus(NamedTuple):
 
 def site_status(state: ScreenState, site: SiteRow) -> MapStatus:
     """Return a site's status. The mutes of the services that fail to serve it also cover the site."""
-    mute = state.mutes.get(MuteKind.SITE.target(site.name))
-    of_services = [state.mutes.get(MuteKind.SERVICE.target(it)) for it in site.failing_services]
-    if mute is None and of_services and all(of_services):
-        mute = of_services[0]
-    return MapStatus(site.health, site.detail, mute, site.incident)
+    return MapStatus(site.health, site.detail, site_mute(state, site), site.incident)
 
 
 def status_of(state: ScreenState, kind: str, name: str) -> MapStatus:

@@ -15,7 +15,7 @@ from engine.core.lifecycle import (
 from engine.core.types import ServiceName
 from engine.incidents.views.check_facts import with_failed_check
 from engine.incidents.views.later_text import format_utc_time
-from engine.stream.service_status import PROBES_FAIL, WARN_SHARE
+from engine.stream.service_status import BROKEN_SHARE, PROBES_FAIL, WARN_SHARE
 from engine.stream.state import Health, LinkRow, ServiceRow
 from engine.summary.names import shared_name
 from engine.symptoms.clean_exits import has_quit, has_quit_unmissed
@@ -41,7 +41,6 @@ AGO_STEP_S = 5
 """Ages are rounded down to this, so that rows do not change on every refresh."""
 WARN_MIN_COUNT = 2
 """Minimum number of bad requests for a warning. One late request in six seconds is normal."""
-BROKEN_SHARE = 0.1
 BROKEN_MIN_COUNT = 3
 _PROBLEMS = {
     HealthCheckResult.SILENT: (Health.BROKEN, "not responding"),

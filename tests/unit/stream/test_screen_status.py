@@ -29,12 +29,14 @@ from engine.stream.state import (
     Health,
     IncidentRow,
     LinkRow,
+    MapRow,
     MuteRow,
     ScreenState,
     ServiceRow,
     SiteRow,
     SloRow,
     TrendRow,
+    WorkRow,
 )
 from engine.stream.system_map import status_of
 from engine.summary.formatting import capitalize_first
@@ -75,9 +77,50 @@ def test_a_service_that_is_degraded_by_something_muted_counts_as_muted():
     mute = MuteRow("site:a.test", "site", "a.test", "", "operator", incidents=(INCIDENT.key,))
     site = SiteRow("a.test", Health.BROKEN, proxy="db", failing_services=("app",))
     erring = replace(CALM, services={"db": replace(DB, rate=1, errors=0.5)}, sites={"a.test": site})
-    for state in map(with_service_status, (replace(CALM, incident=INCIDENT), erring)):
-        assert status_of(state, "service", "db").mute is None
-        assert status_of(replace(state, mutes={mute.target: mute}), "service", "db").mute is mute
+    for state in (replace(CALM, incident=INCIDENT), erring):
+        assert status_of(with_service_status(state), "service", "db").mute is None
+        muted = with_service_status(replace(state, mutes={mute.target: mute}))
+        assert status_of(muted, "service", "db").mute is mute
+
+
+SUSPENDED = replace(DB, health=Health.WARN, note="suspended by a signal")
+OUTAGE = replace(INCIDENT, hurts_users=True)
+DOWN = {"a.test": SiteRow("a.test", Health.BROKEN, proxy="db", failing_services=("app",))}
+
+
+@pytest.mark.parametrize(
+    ("row", "changes", "health"),
+    [
+        (SUSPENDED, {"incident": OUTAGE}, Health.BROKEN),
+        (SUSPENDED, {"incident": INCIDENT}, Health.WARN),
+        (SUSPENDED, {"incident": replace(OUTAGE, cause_status="suspected")}, Health.WARN),
+        (replace(SUSPENDED, worked_on="starting"), {"incident": OUTAGE}, Health.WARN),
+        (DB, {"incident": OUTAGE}, Health.WARN),
+        (replace(DB, rate=0.1, errors=1.0), {"sites": DOWN}, Health.BROKEN),
+        (replace(DB, rate=30, errors=0.18), {}, Health.BROKEN),
+        (replace(DB, rate=30, errors=0.05), {"sites": DOWN}, Health.WARN),
+    ],
+)
+def test_a_severe_failure_is_broken_whatever_measures_it(
+    row: ServiceRow, changes: dict[str, object], health: Health
+) -> None:
+    state = with_service_status(replace(CALM, services={"db": row}, **changes))
+    assert state.services["db"].health is health
+    assert with_service_status(state) == state  # A replay applies it to recorded states again.
+
+
+def test_both_rows_of_an_unchecked_worker_are_degraded_while_its_dependency_fails() -> None:
+    calm = replace(
+        CALM,
+        services={"db": DB, "rq": replace(DB, name="rq")},
+        work={"rq": WorkRow("rq", "worker", Health.UNKNOWN, service="rq")},
+        map=MapRow(connections=(("rq", "db"),)),
+    )
+    row = with_service_status(calm).services["rq"]
+    assert (row.health, row.note) == (Health.OK, "running; progress unknown")
+    state = replace(calm, incident=OUTAGE, services=calm.services | {"db": SUSPENDED})
+    state = with_service_status(state)
+    assert state.services["rq"].health is state.work["rq"].health is Health.WARN
 
 
 def test_unmeasured_traffic_is_not_zero():
