@@ -146,9 +146,11 @@ def site_figures(site: SiteRow) -> tuple[str, str, str]:
 
 def site_note(state: ScreenState, site: SiteRow) -> str:
     """Return what needs attention about a site, or an empty string."""
+    is_up = site.health is Health.OK
+    when = "earlier (last 5 min)" if is_up else "in 5 min"
     parts = (
         site_status(state, site).mute_label,
-        "" if site.health is Health.OK else site.detail,
-        f"{site.failed} of {site.requests} requests failed in 5 min" if site.failed else "",
+        "" if is_up else site.detail,
+        f"{site.failed} of {site.requests} requests failed {when}" if site.failed else "",
     )
     return "; ".join(filter(None, parts))

@@ -38,7 +38,7 @@ from engine.stream.state import (
     TrendRow,
     WorkRow,
 )
-from engine.stream.system_map import status_of
+from engine.stream.system_map import site_note, status_of
 from engine.summary.formatting import capitalize_first
 from engine.telemetry.adapters.log_lines import LogFormat, read
 from engine.telemetry.logs import TemplateCounter
@@ -293,3 +293,9 @@ def test_the_web_overview_does_not_show_probes_as_traffic():
     page = overview_page(replace(CALM, trends={"db": trend}), "", None).parts["primary"]
     assert "<small>probes</small>" in page
     assert "<small>traffic</small>" not in page
+
+
+def test_the_failures_of_a_site_that_is_up_are_shown_as_past() -> None:
+    site = SiteRow("a.test", Health.OK, requests=157, failed=90)
+    assert site_note(CALM, site) == "90 of 157 requests failed earlier (last 5 min)"
+    assert "earlier" not in site_note(CALM, replace(site, health=Health.BROKEN))
