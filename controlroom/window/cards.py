@@ -235,7 +235,7 @@ def _slo(state: ScreenState) -> list[Row]:
     slo = state.slo
     if slo is None:
         return [*_users(state), *_work(state)]
-    looks = {Health.OK: ("✓ green", OK), Health.WARN: ("! recovering", WARN)}
+    looks = {Health.OK: ("✓ green", OK), Health.WARN: ("! recent errors", WARN)}
     word, colour = looks.get(slo_health(slo), ("✖ failing now", BAD))
     said = CardText(
         (CardSpan(f"{cut(slo.subject, 16)} SLO ", DIM), CardSpan(word, colour)),

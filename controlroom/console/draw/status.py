@@ -156,7 +156,10 @@ def _impact_segments(state: ScreenState, zone: tzinfo | None) -> list[_Segment]:
         return [_Segment(9 if users.is_bad else 6, TextSpan(words, ROLES[users.health]))]
     health = slo_health(slo)
     # The symbol is that of the newest second. The share covers ten seconds, and lags behind it.
-    figure = {Health.OK: f"{percent(slo.success)} ok", Health.WARN: "recovering"}
+    figure = {
+        Health.OK: f"{percent(slo.success)} ok",
+        Health.WARN: f"{percent(1 - slo.success)} failed in 10 s",
+    }
     text = f"{GLYPHS[health]} {clean(slo.subject)} {figure.get(health, 'failing')}"
     return [_Segment(6, TextSpan(text, ROLES[health]))]
 

@@ -7,11 +7,12 @@ from msgspec.structs import replace
 
 from controlroom.console.draw.brief import brief_lines
 from controlroom.console.draw.changes import change_summary
+from controlroom.console.draw.status import _impact_segments
 from controlroom.console.plain_text import _about_brief
 from controlroom.shared.fleets import EngineReachability, fleet_row
 from controlroom.shared.incidents import DisplayedIncident
 from controlroom.window import detail_cards
-from controlroom.window.cards import card_text
+from controlroom.window.cards import card_text, incident_card
 from engine.incidents.postmortem.impact import incident_start_ms
 from engine.incidents.views.briefs import _diff
 from engine.incidents.views.log_tail import LogTails
@@ -299,3 +300,9 @@ def test_the_failures_of_a_site_that_is_up_are_shown_as_past() -> None:
     site = SiteRow("a.test", Health.OK, requests=157, failed=90)
     assert site_note(CALM, site) == "90 of 157 requests failed earlier (last 5 min)"
     assert "earlier" not in site_note(CALM, replace(site, health=Health.BROKEN))
+
+
+def test_one_good_second_is_not_called_a_recovery() -> None:
+    state = replace(CALM, slo=SloRow("checkout", True, 0, 0.66, ()))
+    assert _impact_segments(state, None)[0].spans[0].text == "▲ checkout 34% failed in 10 s"
+    assert "! recent errors" in card_text(incident_card(state))
