@@ -118,7 +118,7 @@ def incident_card(state: ScreenState) -> Card:
         status_row(row, state),
         *_slo(state),
     ]
-    if cause := _cause_beyond_headline(row):
+    if cause := cause_sentence(row):
         rows += _labelled("cause", cause, 4)
     rows += path_rows(row, state)
     if row.blamed_changes and row.what_changed:
@@ -133,13 +133,6 @@ def status_row(row: IncidentRow, state: ScreenState) -> CardText:
     """Return the incident's state and its duration."""
     since = f"{'took' if row.closed_ms else 'for'} {duration_label(row, state.at_ms)}"
     return CardText((CardSpan(*_status(row)),), (CardSpan(since, DIM, mono=True),))
-
-
-def _cause_beyond_headline(row: IncidentRow) -> str:
-    """Return the cause, or only how certain it is if the headline already states it."""
-    cause, headline = cause_sentence(row), headline_of(row).lower()
-    status, _, problem = cause.partition(": ")
-    return status if problem and problem.lower().rstrip(".") in headline else cause
 
 
 def _labelled(label: str, words: str, most: int, colour: Colour = INK) -> list[Row]:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from controlroom.shared.row_accessors import parse_operation, suspect_of, target_of
 from controlroom.shared.row_accessors import quarantined_agents as quarantined_agents
-from engine.stream.state import ScreenState
+from engine.stream.state import Health, ScreenState
 
 FLY_S = 0.7
 """Duration of a signature's flight to the centre of the ring of agents."""
@@ -165,8 +165,11 @@ def _suspect(state: ScreenState) -> str:
     for site in state.sites.values():
         if site.incident == row.key and site.failing_services:
             return site.failing_services[0]
+    subject = row.key.partition("/")[2].partition("#")[0]
+    # The card names the subject. A service that is down counts no errors, whereas its callers do.
+    if subject in state.services and state.services[subject].health is Health.BROKEN:
+        return subject
     worst = max(state.services.values(), key=lambda it: (it.errors, it.health), default=None)
     if worst is not None and worst.errors >= 0.1:
         return worst.name
-    subject = row.key.partition("/")[2].partition("#")[0]
     return subject if subject in state.services else ""

@@ -1,6 +1,6 @@
 """Placement of labels next to their objects, by priority and without overlaps. No I/O."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
 from typing import NamedTuple, assert_never
 
@@ -19,6 +19,8 @@ Other objects may be covered if there is no free space.
 """
 BODY = 0.7
 """An object's radius as a fraction of its label's ``reach``."""
+SHIFTS = (-0.15, 0.15, -0.3, 0.3)
+"""The fractions of its width by which a label above or below its object may move sideways."""
 PixelRect = tuple[float, float, float, float]
 """Left, top, right, bottom, in pixels."""
 
@@ -102,7 +104,10 @@ def place_labels(
         boxes = _boxes(label, point, label.reach * pixels, measure(label), eye.width)
         free = [box for box in boxes if _is_free(box, taken)]
         # Prefer a position that covers no object, but cover one rather than omit the label.
-        box = next((it for it in free if _is_free(it, bodies)), free[0] if free else None)
+        box = next((it for it in free if _is_free(it, bodies)), None)
+        if box is None and free:
+            shifted = (it for it in _shifted(label, boxes) if _is_free(it, taken))
+            box = next((it for it in shifted if _is_free(it, bodies)), free[0])
         if box is None:
             continue
         taken.append(box)
@@ -126,6 +131,15 @@ def _boxes(
             box = (box[0] - over, box[1], box[2] - over, box[3])
         found.append(box)
     return found
+
+
+def _shifted(label: Label, boxes: list[PixelRect]) -> Iterator[PixelRect]:
+    """Yield the label's rectangles above and below its object, moved sideways by ``SHIFTS``."""
+    for side, (left, top, right, bottom) in zip(label.sides, boxes, strict=True):
+        if side in (LabelSide.ABOVE, LabelSide.BELOW):
+            for share in SHIFTS:
+                by = share * (right - left)
+                yield left + by, top, right + by, bottom
 
 
 def _beside(

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from controlroom.window.cards import card_text, incident_card
 from controlroom.window.scene.camera import overview
 from controlroom.window.scene.failing_path import NO_PATH, failing_path
+from controlroom.window.scene.incident_timing import compute_incident_timing
 from controlroom.window.scene.labels import labels
 from controlroom.window.scene.model import SceneModel
 from controlroom.window.timeline import TimedState
@@ -119,3 +120,18 @@ def test_the_card_and_the_scene_mark_the_cause_with_a_symbol_and_a_word() -> Non
 def test_a_forecast_for_the_entry_service_makes_no_path() -> None:
     state = replace(fleet(SHOP, ""), incident=replace(INCIDENT, suspect="proxy"))
     assert failing_path(state) == NO_PATH
+
+
+def test_before_a_diagnosis_the_beam_rises_from_the_service_that_is_down() -> None:
+    state = fleet("users>app app>db", "app db")
+    services = state.services | {"app": replace(state.services["app"], errors=0.4)}
+    state = replace(state, incident=replace(INCIDENT, suspect=""), services=services)
+    timing = compute_incident_timing(0.0, state)
+    assert timing is not None
+    assert timing.service == "db"
+
+
+def test_the_card_states_the_cause_even_if_the_headline_does() -> None:
+    brief = IncidentBrief("db is locked", cause="Confirmed: db is locked")
+    state = ScreenState(incident=replace(INCIDENT, brief=brief))
+    assert "Confirmed: db is locked" in card_text(incident_card(state))

@@ -57,3 +57,15 @@ def test_what_a_panel_covers_is_not_named() -> None:
 
     assert place_labels(wanted, EYE, measure)
     assert not place_labels(wanted, EYE, measure, [panel])
+
+
+def test_a_label_moves_sideways_rather_than_cover_a_healthy_neighbour() -> None:
+    chosen = label("chosen", (0.0, 0.0, 0.0), URGENT, LabelSide.BELOW, LabelSide.RIGHT)
+    neighbour = label("neighbour", RIGHT_OF_IT, URGENT + 1, LabelSide.ABOVE)
+    below = place_of(place_labels([chosen], EYE, measure), "chosen")
+    corner = (0.0, below.y, below.x - 55.0, below.y + 30.0)
+
+    moved = place_of(place_labels([chosen, neighbour], EYE, measure, [corner]), "chosen")
+
+    assert moved.y == below.y
+    assert below.x < moved.x < below.x + 60.0
