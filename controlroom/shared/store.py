@@ -27,6 +27,8 @@ HISTORY_LENGTH = 600
 """Number of states kept for stepping back: one minute at ten updates per second."""
 STALE_NS = 3_000_000_000
 """Age at which the state counts as stale. The engine sends at least one update per second."""
+MAX_STARTING_ATTEMPTS = 30
+"""Connection attempts after which an engine no longer counts as starting: about 30 s."""
 
 
 _NOTHING = ScreenState()
@@ -179,11 +181,19 @@ class ScreenStore:
         """Whether no state has been received yet."""
         return not self._moments
 
+    @property
+    def is_engine_starting(self) -> bool:
+        """Whether this client waits for the first state of an engine that is still starting."""
+        waiting = self._waiting
+        if waiting is None or not self.is_empty:
+            return False
+        return waiting.is_starting and waiting.attempt <= MAX_STARTING_ATTEMPTS
+
     def status(self, now_ns: int) -> LinkStatus:
         """Return the status of the connection to the engine."""
         if self._replayed:
             return LinkStatus.REPLAY
-        if self._waiting is not None:
+        if self._waiting is not None and not self.is_engine_starting:
             return LinkStatus.WAITING
         if not self._connected or self.is_empty:
             return LinkStatus.CONNECTING
@@ -196,6 +206,8 @@ class ScreenStore:
     @property
     def reason(self) -> str:
         """The reason why the engine is disconnected. Empty while it is connected."""
+        if self.is_engine_starting:
+            return "the engine is starting"
         return self._waiting.reason if self._waiting is not None else ""
 
     def retry_in_ns(self, now_ns: int) -> int:

@@ -26,6 +26,8 @@ class ReconnectPending(msgspec.Struct, frozen=True):
     retry_ns: int
     """Monotonic time of the next connection attempt, in nanoseconds."""
     attempt: int
+    is_starting: bool = False
+    """Whether the engine may still be starting, because it has not published its address."""
 
 
 class StateReceived(msgspec.Struct, frozen=True):

@@ -83,6 +83,10 @@ class EngineUnavailable(ValueError):
     """No engine is available to connect to. The message gives the reason."""
 
 
+class EngineNotUp(EngineUnavailable):
+    """The instance's engine has not published its address, as is normal while it starts."""
+
+
 class StreamSubscription(msgspec.Struct, frozen=True):
     """A UI client's subscription: its update rate, the kinds of event it wants and the encoding."""
 
@@ -140,17 +144,18 @@ class StreamLink:
     async def run(self) -> None:
         """Connect and receive updates, reconnecting with backoff, until the task is cancelled."""
         while True:
+            is_starting = False
             try:
                 await self._follow_once()
                 reason = "the engine closed the connection"
             except (EngineUnavailable, Malformed) as error:
-                reason = str(error)
+                reason, is_starting = str(error), isinstance(error, EngineNotUp)
             except (OSError, InvalidHandshake, InvalidURI, ConnectionClosed, TimeoutError) as error:
                 reason = describe_connection_error(error)
             self._attempt += 1
             delay = min(delay_s(self._attempt, self._rng), self._max_delay_s)
             retry_ns = self._clock.monotonic_ns() + int(delay * 1e9)
-            self._on_event(ReconnectPending(reason, retry_ns, self._attempt))
+            self._on_event(ReconnectPending(reason, retry_ns, self._attempt, is_starting))
             self._hurry.clear()
             try:
                 async with asyncio.timeout(delay):

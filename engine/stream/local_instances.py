@@ -19,7 +19,13 @@ from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
 from engine.stream.commands import Operator
 from engine.stream.connection import MAX_DELAY_S, MAX_LOCAL_DELAY_S, LinkEvent
-from engine.stream.link import ConnectionTarget, EngineUnavailable, StreamLink, StreamSubscription
+from engine.stream.link import (
+    ConnectionTarget,
+    EngineNotUp,
+    EngineUnavailable,
+    StreamLink,
+    StreamSubscription,
+)
 
 START_HINT = f"yours with {COMMAND} serve engine --config FILE, or the demo with {COMMAND} demo"
 """Hint for error messages: the commands that start an engine for your own fleet or for the demo."""
@@ -108,7 +114,7 @@ def target_of(paths: DataPaths) -> ConnectionTarget:
     try:
         url = read_file(paths.stream_address).decode().strip()
     except OSError:
-        raise EngineUnavailable(f"the engine in {paths.root} is not up yet") from None
+        raise EngineNotUp(f"the engine in {paths.root} is not up yet") from None
     try:
         return ConnectionTarget(url, read_token(paths.stream_token))
     except Malformed as error:

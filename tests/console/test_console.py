@@ -198,9 +198,8 @@ async def test_a_terminal_below_the_minimum_size_shows_a_notice(stage: Stage) ->
 
 async def test_it_starts_without_an_engine_and_waits_visibly(stage: Stage) -> None:
     async with stage.console() as (app, _):
-        await until(lambda: "NOT CONNECTED" in text_of(app, "banners"))
-        await until(lambda: "not up yet" in text_of(app, "banners"))
-        await until(lambda: "no engine" in text_of(app, "top"))
+        await until(lambda: "Waiting for the engine to start" in text_of(app, "banners"))
+        await until(lambda: "connecting" in text_of(app, "top"))
 
         async with stage.engine(incident_states.calm()):
             await until(lambda: "NO INCIDENT" in text_of(app, "top"))

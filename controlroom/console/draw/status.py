@@ -252,6 +252,8 @@ def _question(store: ScreenStore, width: int) -> list[StyledLine]:
 def _connection_banners(
     store: ScreenStore, now_ns: int, zone: tzinfo | None
 ) -> list[tuple[str, TextRole]]:
+    if store.is_engine_starting:
+        return [("○ Waiting for the engine to start", TextRole.DIM)]
     status = store.status(now_ns)
     if status is LinkStatus.STALE:
         age = format_short_duration(store.age_ns(now_ns) // 1_000_000)

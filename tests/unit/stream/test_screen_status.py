@@ -11,6 +11,7 @@ from controlroom.console.draw.status import _impact_segments
 from controlroom.console.plain_text import _about_brief
 from controlroom.shared.fleets import EngineReachability, fleet_row
 from controlroom.shared.incidents import DisplayedIncident
+from controlroom.shared.store import MAX_STARTING_ATTEMPTS, LinkStatus, ScreenStore
 from controlroom.window import detail_cards
 from controlroom.window.cards import card_text, incident_card
 from engine.incidents.postmortem.impact import incident_start_ms
@@ -18,6 +19,7 @@ from engine.incidents.views.briefs import _diff
 from engine.incidents.views.log_tail import LogTails
 from engine.stream.briefs import IncidentBrief
 from engine.stream.changes import ShownChange, WhatChanged, with_short_paths
+from engine.stream.connection import ReconnectPending
 from engine.stream.incident_status import duration_label, fleet_notices, incident_trend
 from engine.stream.log_repeats import folded
 from engine.stream.mutes import labelled_mute
@@ -306,3 +308,20 @@ def test_one_good_second_is_not_called_a_recovery() -> None:
     state = replace(CALM, slo=SloRow("checkout", True, 0, 0.66, ()))
     assert _impact_segments(state, None)[0].spans[0].text == "▲ checkout 34% failed in 10 s"
     assert "! recent errors" in card_text(incident_card(state))
+
+
+@pytest.mark.parametrize(
+    ("attempt", "is_starting", "status"),
+    [
+        (1, True, LinkStatus.CONNECTING),
+        (MAX_STARTING_ATTEMPTS + 1, True, LinkStatus.WAITING),
+        (1, False, LinkStatus.WAITING),
+    ],
+)
+def test_only_a_short_wait_for_a_starting_engine_is_normal(
+    attempt: int, is_starting: bool, status: LinkStatus
+) -> None:
+    store = ScreenStore()
+    store.take(ReconnectPending("why", 0, attempt, is_starting))
+    assert store.status(0) is status
+    assert (store.reason == "why") == (status is LinkStatus.WAITING)
