@@ -4,11 +4,13 @@ import argparse
 import asyncio
 import json
 import os
+import re
 import sys
 
 import msgspec
 
 from engine.cli import CommandError
+from engine.cli.command_table import COMMANDS
 from engine.cli.engine_selection import add_engine_arguments
 from engine.cli.engine_state import read_state
 from engine.cli.node_selection import select_engine_or_node
@@ -42,10 +44,20 @@ def run(args: argparse.Namespace) -> int:
     if args.json:
         print(json.dumps(msgspec.to_builtins(status_object(state, error)), indent=2))
     elif error:
-        print(f"UNKNOWN: {error}", file=sys.stderr)
+        print(_with_sudo(f"UNKNOWN: {error}"), file=sys.stderr)
     else:
-        print("\n".join(status_lines(state)))
+        print(_with_sudo("\n".join(status_lines(state))))
     return fleet_status(state).value
+
+
+def _with_sudo(text: str) -> str:
+    """Under sudo, put ``sudo`` before the commands in ``text``, which would otherwise use the user's instances."""
+    if os.geteuid() or not os.environ.get("SUDO_USER"):
+        return text
+    # The engine writes most of these texts, and does not know who reads them.
+    names = "|".join(sorted({re.escape(it.name.split()[0]) for it in COMMANDS}))
+    command = rf"(?<![\w/.-])(?<!sudo )(?={re.escape(COMMAND)} (?:{names})\b)"
+    return re.sub(command, "sudo ", text)
 
 
 def _print_on_node(link: RemoteEngine, *, as_json: bool) -> int:
@@ -57,7 +69,7 @@ def _print_on_node(link: RemoteEngine, *, as_json: bool) -> int:
     if as_json:
         print(json.dumps(msgspec.to_builtins(found.data), indent=2))
     else:
-        print(printable("\n".join(found.lines)))
+        print(_with_sudo(printable("\n".join(found.lines))))
     return found.exit_code
 
 
