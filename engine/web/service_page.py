@@ -1,9 +1,12 @@
 """The service page: charts with changes, findings, routes, replicas, dependencies and log. No I/O."""
 
-from collections.abc import Sequence
+import re
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import tzinfo
 from html import escape
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from engine.stream.findings import ShownFinding
 from engine.stream.log_repeats import folded
@@ -41,6 +44,8 @@ from engine.web.overview_page import change_list, incident_card, traffic_figures
 
 MAX_FILTER_CHARACTERS = 100
 _LEVEL_TONES = {"err": "broken", "cri": "broken", "fat": "broken", "war": "warn"}
+_PYTHON_FRAME = re.compile(r'\s*File "[^"]+", line \d+')
+_CARETS = re.compile(r"\s*[~^]+")
 
 
 class ServiceView(NamedTuple):
@@ -150,7 +155,9 @@ def _finding(finding: ShownFinding) -> str:
 
 def _log(view: ServiceView, zone: tzinfo | None) -> str:
     empty = view.log.empty_reason or ("No line matches." if view.log_filter else "No lines yet.")
-    lines = "".join(_log_line(it, zone) for _, it in folded(view.log.lines))
+    # Lines that match a filter need not be adjacent in the log.
+    entries = view.log.lines if view.log_filter else tuple(_with_traceback_levels(view.log.lines))
+    lines = "".join(_log_line(it, zone) for _, it in folded(entries))
     lines = lines or paragraph(empty, "hint")
     return (
         '<form class="filter" role="search" action="service#log">'
@@ -161,6 +168,20 @@ def _log(view: ServiceView, zone: tzinfo | None) -> str:
         '<div class="log" id="lines" tabindex="0" role="region" aria-label="Log lines">'
         f"<div>{lines}</div></div>"
     )
+
+
+def _with_traceback_levels(lines: Iterable[LogEntry]) -> Iterator[LogEntry]:
+    """Give the source line of a Python traceback's frame, and the carets below it, the frame's level."""
+    level, follows_frame = "", False
+    for line in lines:
+        if _PYTHON_FRAME.match(line.text):
+            level, follows_frame = line.level, True
+            yield line
+            continue
+        if not (follows_frame or _CARETS.fullmatch(line.text)):
+            level = ""
+        follows_frame = False
+        yield replace(line, level=level) if level and line.level == "info" else line
 
 
 def _log_line(line: LogEntry, zone: tzinfo | None) -> str:

@@ -47,6 +47,7 @@ from engine.telemetry.adapters.log_lines import LogFormat, read
 from engine.telemetry.logs import TemplateCounter
 from engine.web.incident_page import PageExtras, incident_page, view_of_row
 from engine.web.overview_page import overview_page
+from engine.web.service_page import _with_traceback_levels
 
 T = 1_800_000_000_000
 DB = ServiceRow("db", Health.OK, "", 1, 0, 0, 0)
@@ -325,3 +326,9 @@ def test_only_a_short_wait_for_a_starting_engine_is_normal(
     store.take(ReconnectPending("why", 0, attempt, is_starting))
     assert store.status(0) is status
     assert (store.reason == "why") == (status is LinkStatus.WAITING)
+
+
+def test_the_web_log_gives_a_python_traceback_one_level() -> None:
+    lines = [LogEntry(T, "error", 'File "/app/a.py", line 3, in main')]
+    lines += [LogEntry(T, "info", it) for it in ("return do()", "^^^^", "GET / 200")]
+    assert [it.level for it in _with_traceback_levels(lines)] == ["error"] * 3 + ["info"]
