@@ -113,6 +113,8 @@ class JudgedChange(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     judged_ms: int = 0
     reverted_ms: int = 0
     """When Incident Commander undid the change, or 0."""
+    is_rollback: bool = False
+    """Whether a rollback by the agents made the change. Its record in the ledger does not say so."""
 
 
 class Period(msgspec.Struct, frozen=True, array_like=True):

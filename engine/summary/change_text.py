@@ -67,7 +67,7 @@ def shown_change(entry: JudgedChange) -> ShownChange:
         summary=change.summary,
         old_version=change.old_version,
         new_version=change.new_version,
-        author=change.author,
+        author="Incident Commander" if entry.is_rollback else change.author,
         node=change.node,
         group=change.group,
         loaded_ms=change.loaded_ms,
@@ -85,7 +85,8 @@ def shown_change(entry: JudgedChange) -> ShownChange:
         ),
         judged_ms=entry.judged_ms,
         reverted_ms=entry.reverted_ms,
-        is_undo=observed is not None and observed.by is ChangeInitiator.SWARM,
+        is_undo=entry.is_rollback
+        or (observed is not None and observed.by is ChangeInitiator.SWARM),
         can_undo=observed is not None and observed.old != observed.new and change.is_restorable,
         undo_command=change.undo_command,
         reminder=change.reminder,

@@ -54,12 +54,21 @@ CREATE TABLE IF NOT EXISTS machines (
     since_ms INTEGER NOT NULL,
     unreadable BLOB NOT NULL
 );
+CREATE TABLE IF NOT EXISTS rollbacks (
+    id TEXT PRIMARY KEY,
+    undone TEXT NOT NULL,
+    at_ms INTEGER NOT NULL
+);
 CREATE INDEX IF NOT EXISTS changes_by_time ON changes (at_ms);
 CREATE INDEX IF NOT EXISTS changes_by_service ON changes (service, at_ms);
 """
 _SELECT = (
-    "SELECT change, diff, verdict, reason, figures, routes, judged_ms, reverted_ms FROM changes"
+    "SELECT change, diff, verdict, reason, figures, routes, judged_ms,"
+    " coalesce(nullif(reverted_ms, 0), (SELECT at_ms FROM rollbacks WHERE undone = changes.id), 0),"
+    " id IN (SELECT id FROM rollbacks) FROM changes"
 )
+_NO_ROLLBACKS = "WITH rollbacks (id, undone, at_ms) AS (SELECT '', '', 0 WHERE 0) "
+"""Stands in for the table that the file of an earlier release lacks."""
 
 
 class ChangeCoverage(NamedTuple):
@@ -126,10 +135,11 @@ def _rows(path: Path, query: str, values: Sequence[object] = ()) -> list[Any]:
         return []
     with open_sqlite_readonly(path, MAX_ROW_BYTES) as database:
         # The last object of the schema is missing while the engine creates the file.
-        is_complete = "SELECT 1 FROM sqlite_schema WHERE name = 'changes_by_service'"
-        if database.execute(is_complete).fetchone() is None:
+        names = {name for (name,) in database.execute("SELECT name FROM sqlite_schema")}
+        if "changes_by_service" not in names:
             return []
-        return database.execute(query, values).fetchall()
+        prefix = "" if "rollbacks" in names else _NO_ROLLBACKS
+        return database.execute(prefix + query, values).fetchall()
 
 
 def _read(path: Path, clause: str, values: Sequence[object]) -> list[JudgedChange]:
@@ -144,8 +154,9 @@ def _read(path: Path, clause: str, values: Sequence[object]) -> list[JudgedChang
                 routes=msgspec.json.decode(routes, type=dict[str, str]),
                 judged_ms=judged_ms,
                 reverted_ms=reverted_ms,
+                is_rollback=bool(is_ours),
             )
-            for change, diff, verdict, reason, figures, routes, judged_ms, reverted_ms in rows
+            for change, diff, verdict, reason, figures, routes, judged_ms, reverted_ms, is_ours in rows
         ]
 
 
@@ -242,6 +253,14 @@ class ChangeLog:
             (at_ms, change.hex()),
         )
 
+    def set_rollback(self, change: Change, undone: Digest | None) -> None:
+        """Store that the agents' rollback has made ``change``, and which change it keeps undone."""
+        self._database.execute(
+            "INSERT INTO rollbacks VALUES (?1, ?2, ?3)"
+            " ON CONFLICT (id) DO UPDATE SET undone = ?2 WHERE undone != ?2",
+            (change.id.hex(), undone.hex() if undone else "", change.record.at_ms),
+        )
+
     def name_routes(self, change: Digest, routes: Mapping[str, str]) -> None:
         """Add the names of the routes that the figures of a change refer to by digest."""
         self._database.execute(
@@ -269,6 +288,7 @@ class ChangeLog:
             " (SELECT id FROM changes WHERE length(diff) > length(?1) ORDER BY at_ms LIMIT ?2)"
         )
         self._database.execute(delete, (now_ms - MAX_KEPT_MS, -1))
+        self._database.execute("DELETE FROM rollbacks WHERE id NOT IN (SELECT id FROM changes)")
         steps = ((delete, now_ms - MIN_KEPT_MS), (drop_diffs, DIFF_DROPPED), (delete, _MAX_INTEGER))
         for statement, value in steps:
             while used_bytes(self._database) > max_bytes:

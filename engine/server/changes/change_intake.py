@@ -16,6 +16,7 @@ from engine.changes.history import NO_STATE
 from engine.changes.machine.subjects import HOST
 from engine.changes.masking import mask_label
 from engine.changes.model import Change, ChangeReport, JudgedChange
+from engine.changes.rollbacks import changes_of_rollback
 from engine.changes.settings import ChangesConfig
 from engine.changes.status_releases import status_releases
 from engine.changes.store.change_log import (
@@ -43,7 +44,11 @@ from engine.core.types import (
     ChangeObserved,
     ChangeVerdict,
     Digest,
+    OutcomeKind,
+    RollBack,
     ServiceName,
+    StepExecuted,
+    UndoStepExecuted,
 )
 from engine.remediation.resources.bindings import on_this_machine
 from engine.server.delivery.change_delivery import (
@@ -152,8 +157,11 @@ class ChangeIntake:
 
     def follow(self, events: Iterable[StateEvent], at_ms: int) -> None:
         """Store the changes, verdicts and reverts that a ledger entry has recorded at ``at_ms``."""
+        events = tuple(events)
         for agreed in updated_changes(self._machine, events):
             self._write(partial(self._store_agreed, agreed, at_ms))
+        if any(isinstance(it.operation, StepExecuted | UndoStepExecuted) for it in events):
+            self._write(self._store_rollbacks)
 
     async def run(self, bus: Bus) -> None:
         """Write the change log and exchange messages with the machines, until cancelled."""
@@ -194,6 +202,11 @@ class ChangeIntake:
             if self._log.writes != before:
                 self._log.prune(self._clock.unix_ms(), self._config.max_bytes)
                 self._read()
+                # A rollback's change may be reported after the result of its step.
+                before = self._log.writes
+                self._store_rollbacks(self._log)
+                if self._log.writes != before:
+                    self._read()
         except (sqlite3.Error, OSError) as error:
             if str(error) != self._error:
                 log.warning("change_log_not_written", why=str(error))
@@ -302,6 +315,18 @@ class ChangeIntake:
         for readings in (it for report in reports.reports.values() for it in report.readings):
             if names := {key: it for key, it in readings.route_names.items() if key in cited}:
                 change_log.name_routes(agreed.id, names)
+
+    def _store_rollbacks(self, change_log: ChangeLog) -> None:
+        """Mark the releases that the agents' rollbacks have made and undone."""
+        for attempt in (it for each in self._machine.incidents.values() for it in each.attempts):
+            if (signed := attempt.certificate) is None:
+                continue
+            for step, action in enumerate(signed.plan.actions):
+                if isinstance(action, RollBack) and attempt.outcomes.get(step) is OutcomeKind.DONE:
+                    changes = (it.change for it in self.recent)
+                    if found := changes_of_rollback(action, signed.body.not_after_ms, changes):
+                        undone = None if attempt.is_undone else found.undone
+                        change_log.set_rollback(found.made, undone.id if undone else None)
 
     def _unreported(self) -> Sequence[Change]:
         """Return the announced changes that their machines have not added to their reports yet."""
