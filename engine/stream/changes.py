@@ -12,6 +12,7 @@ MAX_PATH_CHARS = 44
 MAX_KEPT_PARTS = 16
 """A path stays whole if this many of its last parts do not distinguish it. This limits the work."""
 _PATH = re.compile(r"(?<!\S)(?:/[^\s/]+){3,}")
+_TEMPORARY = re.compile(r"(?:/private)?/(?:tmp|var/tmp|var/folders)/")
 SHORT_ID_CHARS = 8
 UNHEALTHY_CHECK = "change.unhealthy"
 """The ``check`` of the warning about an unhealthy change."""
@@ -164,6 +165,11 @@ class WhatChanged(msgspec.Struct, frozen=True, kw_only=True):
     """How the instance that has the cause differs from a healthy one. Empty if there is none."""
     excluded: tuple[str, ...] = ()
     """The services of projects that the affected services do not need. Their changes are not listed."""
+
+
+def is_temporary_path(path: str) -> bool:
+    """Check whether ``path`` is in a temporary directory, where it tells a reader nothing."""
+    return _TEMPORARY.match(path) is not None
 
 
 def with_short_paths(text: str, max_chars: int = MAX_PATH_CHARS) -> str:

@@ -21,7 +21,13 @@ from engine.notify.engine_status import (
     NotificationField,
 )
 from engine.notify.message import MAX_TEXT_CHARACTERS, to_plain_line
-from engine.stream.changes import SHORT_ID_CHARS, UNHEALTHY_CHECK, ChangeHistory, ShownChange
+from engine.stream.changes import (
+    SHORT_ID_CHARS,
+    UNHEALTHY_CHECK,
+    ChangeHistory,
+    ShownChange,
+    is_temporary_path,
+)
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.queries import ChangeDetails
 from engine.stream.state import ChangeRow, IncidentRow, ScreenState
@@ -29,6 +35,7 @@ from engine.summary.actions import refused_undos
 from engine.summary.change_text import (
     change_statement,
     change_subject,
+    is_named_release,
     manual_undo,
     manual_undo_ends_with_command,
 )
@@ -216,6 +223,12 @@ def change_details(change: ShownChange, obstacle: str) -> ChangeDetails:
         manual = f"; to undo it, {manual_undo(change)}" if manual_undo(change) else ""
         obstacle = f"Incident Commander cannot restore the earlier state{manual}"
     lines = change.diff.splitlines()
+    if is_named_release(change) and is_temporary_path(change.name):
+        versions = (
+            f"-{change.label} {change.old_version}",
+            f"+{change.label} {change.new_version}",
+        )
+        lines = [*versions, *(it for it in lines if it[:1] not in "-+@")]
     diff = [it[:MAX_DIFF_LINE_CHARS] for it in lines[:MAX_DIFF_LINES]]
     if more := len(lines) - len(diff):
         diff.append(f"… {more} more lines; run {COMMAND} change show {change.short_id}")

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from engine.changes.machine.permissions import access_digest, restore_command
 from engine.changes.model import Change, ChangeReport, UndoStep
 from engine.consensus.state_machine import IncidentStateMachine
@@ -13,6 +15,7 @@ from engine.core.types import (
     RevertChange,
 )
 from engine.remediation.resources.bindings import Binding, LocalBinding
+from engine.stream.changes import is_temporary_path
 from engine.summary.phrases import join_with_and
 
 MAX_LISTED_STEPS = 6
@@ -58,11 +61,7 @@ def describe_undo(action: RevertChange, binding: Binding | None, changes: Sequen
     if local is not None and (line := local.revert_line(parts)):
         return line
     in_container = [it for it in parts if local and local.is_container and _is_spec(it)]
-    steps = [
-        it.undo_step or UndoStep(text=f"restore the saved {it.name}")
-        for it in parts
-        if it not in in_container
-    ]
+    steps = [_undo_step(it) for it in parts if it not in in_container]
     texts = list(dict.fromkeys(it.text for it in steps))
     if more := len(texts[MAX_LISTED_STEPS:]):
         texts[MAX_LISTED_STEPS:] = [f"restore {more} more"]
@@ -78,6 +77,14 @@ def describe_undo(action: RevertChange, binding: Binding | None, changes: Sequen
         last = f"reload or restart {action.service}"
     checks = dict.fromkeys(it.check for it in steps)
     return ", then ".join(filter(None, (", ".join(texts), *checks, last)))
+
+
+def _undo_step(change: Change) -> UndoStep:
+    step = change.undo_step or UndoStep(text=f"restore the saved {change.name}")
+    if change.record.kind is ChangeKind.RELEASE and is_temporary_path(change.name):
+        release = f"release {change.old_version}" if change.old_version else "the earlier release"
+        return replace(step, text=f"restore {release}")
+    return step
 
 
 def _from_ledger(record: ChangeObserved) -> Change:

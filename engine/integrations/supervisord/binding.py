@@ -8,6 +8,7 @@ from engine.changes.host.launch import HostService
 from engine.changes.model import Change
 from engine.core.types import Action, RestartService
 from engine.platforms.base_binding import OrchestratorBinding, no_line
+from engine.stream.changes import is_temporary_path
 
 __all__ = ["Supervisord"]
 
@@ -103,6 +104,7 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
         if isinstance(action, RestartService):
             return f"supervisord restarts {self.program}"
         if self.release_link:
-            moved = f"{self.release_link} is pointed to {action.to_release}"
+            link = "the release link" if is_temporary_path(self.release_link) else self.release_link
+            moved = f"{link} is pointed to {action.to_release}"
             return f"{moved}, and supervisord restarts {self.program}"
         return no_line(self.why_unsupported(action))
