@@ -94,3 +94,7 @@ class IncidentBrief(msgspec.Struct, frozen=True):
     """The first changed lines of the blamed change, with secrets masked."""
     problem: str = ""
     """``cause`` without its status, if one cause is stated."""
+    previous_ended_ms: int = 0
+    """When the last incident before this one was closed, or 0. A chart begins no earlier."""
+    next_began_ms: int = 0
+    """When the first incident after this one began, or 0. A chart ends no later."""

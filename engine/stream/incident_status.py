@@ -4,6 +4,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from engine.stream.briefs import IncidentBrief
 from engine.stream.labels import status_label
 from engine.stream.state import NO_DATA, ScreenState, TrendRow
 
@@ -93,10 +94,13 @@ def duration_label(incident: TimedIncident, now_ms: int = 0) -> str:
     return format_time_span(age_ms // 60_000 * 60_000)
 
 
-def incident_trend(trend: TrendRow, incident: TimedIncident) -> TrendRow:
+def incident_trend(
+    trend: TrendRow, incident: TimedIncident, brief: IncidentBrief | None = None
+) -> TrendRow:
     """Return the part of ``trend`` in which ``incident`` fills at least half of a chart.
 
-    An incident of less than a minute fills less, because of the margins.
+    An incident of less than a minute fills less, because of the margins. These leave out the
+    neighbouring incidents that ``brief`` names.
     """
     count, step_ms = len(trend.errors_permille), trend.step_ms
     start_ms, end_ms = trend.end_ms - count * step_ms, incident.closed_ms or trend.end_ms
@@ -106,6 +110,13 @@ def incident_trend(trend: TrendRow, incident: TimedIncident) -> TrendRow:
     measured = zip(trend.requests_per_minute, trend.errors_permille, strict=False)
     oldest = next((place for place, it in enumerate(measured) if it != (NO_DATA, NO_DATA)), 0)
     first = max(first, min(oldest, (incident.started_ms - start_ms) // step_ms))
+    if brief is not None and brief.previous_ended_ms:
+        after_previous = -((start_ms - brief.previous_ended_ms) // step_ms)
+        first = max(first, min(after_previous, (incident.started_ms - start_ms) // step_ms))
+    if brief is not None and brief.next_began_ms:
+        # The interval in which users were served again still has failures of this incident.
+        own = -((start_ms - (incident.served_ms or incident.started_ms + 1)) // step_ms)
+        last = min(last, max(own, (brief.next_began_ms - start_ms) // step_ms))
     if first >= last:
         return trend
     return replace(
@@ -117,7 +128,9 @@ def incident_trend(trend: TrendRow, incident: TimedIncident) -> TrendRow:
     )
 
 
-def slo_trend(state: ScreenState, incident: TimedIncident) -> TrendRow | None:
+def slo_trend(
+    state: ScreenState, incident: TimedIncident, brief: IncidentBrief | None = None
+) -> TrendRow | None:
     """Return the SLO probe's failures in each second around ``incident``, if it has any.
 
     An incident's impact is a share of these requests. A service's trend also covers other routes,
@@ -131,7 +144,9 @@ def slo_trend(state: ScreenState, incident: TimedIncident) -> TrendRow | None:
     failed, nothing = tuple(1_000 - it for it in slo.history), (NO_DATA,) * len(slo.history)
     end_ms = state.at_ms // 1_000 * 1_000
     trend = incident_trend(
-        TrendRow(slo.subject, end_ms, 1_000, nothing, failed, nothing, is_probe=False), incident
+        TrendRow(slo.subject, end_ms, 1_000, nothing, failed, nothing, is_probe=False),
+        incident,
+        brief,
     )
     return trend if max(trend.errors_permille, default=0) > 0 else None
 

@@ -126,7 +126,7 @@ def view_of_row(
         [it for it in named if it and it in state.services],
         row.served_ms,
     )
-    return view._replace(slo_trend=slo_trend(state, view))
+    return view._replace(slo_trend=slo_trend(state, view, brief))
 
 
 def view_of_details(details: IncidentDetails) -> IncidentView:
@@ -229,7 +229,7 @@ def _opinion(opinion: ModelOpinion | None) -> str:
 
 
 def _chart(view: IncidentView, zone: tzinfo | None) -> str:
-    trend = view.trend and incident_trend(view.trend, view)
+    trend = view.trend and incident_trend(view.trend, view, view.brief)
     failures = view.slo_trend or trend
     if failures is None or sum(it >= 0 for it in failures.errors_permille) < 2:
         return ""

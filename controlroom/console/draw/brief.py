@@ -223,9 +223,11 @@ def brief_lines(
     chart: list[StyledLine] = []
     if it.trend and chart_height:
         trend = incident_trend(
-            it.trend if it.closed_ms else with_current_interval(it.trend, state), it
+            it.trend if it.closed_ms else with_current_interval(it.trend, state), it, it.brief
         )
-        chart = _chart_lines(trend, slo_trend(state, it) or trend, state, width, chart_height, zone)
+        chart = _chart_lines(
+            trend, slo_trend(state, it, it.brief) or trend, state, width, chart_height, zone
+        )
     later = _labelled(parts[place] for place in sorted(kept - {0}))
     return [*headline, *_labelled(parts[:1]), *chart, *later]
 

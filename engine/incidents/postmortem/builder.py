@@ -79,6 +79,7 @@ def build_postmortem(
     seen: Sequence[ScreenState] = (),
     doubts: Sequence[str] = (),
     probes: ProbeEvidence = NO_EVIDENCE,
+    neighbours: tuple[int, int] = (0, 0),
 ) -> Postmortem:
     """Build the postmortem of one incident.
 
@@ -88,6 +89,7 @@ def build_postmortem(
         seen: The engine's state history during the incident, as far as it is retained.
         doubts: Warnings about data that could not be read.
         probes: The agents' recorded probe results.
+        neighbours: When the previous incident ended and the next one began, or 0. Graphs omit both.
     """
     incident = gathered.incident
     assert incident is not None, "a postmortem needs an incident that is in the ledger"
@@ -103,7 +105,11 @@ def build_postmortem(
     meanwhile = tuple(islice(_concurrent_causes(gathered), MAX_CONCURRENT))
     tries = tuple(_fix_attempts(gathered, incident, account))
     alike = tuple(_similar_incidents(gathered, cause.suspect))
-    served = impact.success_graph(seen)
+    from_ms, until_ms = min(neighbours[0], began_ms), max(neighbours[1], gathered.closed_ms)
+    charted = [
+        it for it in seen if from_ms <= it.at_ms and (not neighbours[1] or it.at_ms <= until_ms)
+    ]
+    served = impact.success_graph(charted)
     due_ms = gathered.closed_ms + DUE_MS if gathered.closed_ms else 0
     noticed = format_time_span(times.notice_ms) if times.notice_ms is not None else ""
     follow_ups = derive_action_items(
@@ -143,7 +149,7 @@ def build_postmortem(
         record=tuple(gathered.record),
         left_out=gathered.left_out,
         served=(served,) if served is not None else (),
-        failing=impact.error_graphs(seen, cause.suspect.service if cause.suspect else ""),
+        failing=impact.error_graphs(charted, cause.suspect.service if cause.suspect else ""),
         doubts=tuple(doubts),
         account=account,
         severity=account.severity,

@@ -227,7 +227,19 @@ class IncidentHistory:
             raise Malformed(f"there is no incident {name[:80]!r}")
         told, gathered = self._collected(row.key, for_people=True)
         told = with_opinion(with_log_examples(told, self._fold.path), self._fold.path)
-        return incident_details(row, told, gathered, self._fold.path)
+        details = incident_details(row, told, gathered, self._fold.path)
+        ended_ms, began_ms = self._neighbours(row.key, self._beside())
+        brief = replace(details.brief, previous_ended_ms=ended_ms, next_began_ms=began_ms)
+        return replace(details, brief=brief)
+
+    def _neighbours(self, key: str, beside: Mapping[str, OffLedgerDetails]) -> tuple[int, int]:
+        """Return when the incident before ``key`` ended and when the one after it began. 0 is none."""
+        row = self._index.incident(key).row
+        others = [it for it in self._index.all() if it.key != key and it.status not in NOISE]
+        ended_ms = max((it.closed_ms for it in others if it.closed_ms <= row.opened_ms), default=0)
+        later = (it for it in others if 0 < row.closed_ms <= it.opened_ms)
+        following = min(later, key=lambda it: it.opened_ms, default=None)
+        return ended_ms, self._from_first_failure(following, beside).opened_ms if following else 0
 
     def overview(self, days: int, now_ms: int) -> queries.IncidentHistory:
         """Return the incidents of the ``days`` before ``now_ms``, with the MTTR and the availability.
@@ -264,7 +276,8 @@ class IncidentHistory:
         replay, last = self._index.before(key)
         found = self._index.incident(key)
         is_open = not found.row.closed_ms
-        beside = self._beside().get(key, NO_EXTRA_DETAILS)
+        of_all = self._beside()
+        beside = of_all.get(key, NO_EXTRA_DETAILS)
         beside = replace(beside, began_ms=_usable_ms(beside.began_ms, found))
         if beside.what_changed is not None:
             is_whole = for_people or self._for_people
@@ -289,7 +302,14 @@ class IncidentHistory:
             runbook = runbook_for(self.ledger, self._index.row(key))
         except Malformed as error:
             doubts.append(str(error))
-        told = build_postmortem(gathered, self._index.colours(), seen, doubts, self.probes(key))
+        told = build_postmortem(
+            gathered,
+            self._index.colours(),
+            seen,
+            doubts,
+            self.probes(key),
+            self._neighbours(key, of_all),
+        )
         ends_ms = gathered.newest_ms if is_open and self.is_copy else 0
         told = replace(
             told,

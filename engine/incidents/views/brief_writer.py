@@ -141,7 +141,9 @@ class BriefWriter:
             measures_users=measures_users(state),
             failing_work=_failing_work(state, summary),
         )
-        return incident_brief(incident, machine, summary, context)
+        ended = (it for it in self._timelines.closed_ms.values() if it <= row.opened_ms)
+        brief = incident_brief(incident, machine, summary, context)
+        return replace(brief, previous_ended_ms=max(ended, default=0))
 
 
 def _recent_errors_permille(trend: TrendRow | None, since_ms: int) -> int:

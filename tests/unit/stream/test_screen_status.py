@@ -332,3 +332,10 @@ def test_the_web_log_gives_a_python_traceback_one_level() -> None:
     lines = [LogEntry(T, "error", 'File "/app/a.py", line 3, in main')]
     lines += [LogEntry(T, "info", it) for it in ("return do()", "^^^^", "GET / 200")]
     assert [it.level for it in _with_traceback_levels(lines)] == ["error"] * 3 + ["info"]
+
+
+def test_a_chart_leaves_out_the_neighbouring_incidents():
+    trend = TrendRow("db", T + 500_000, 10_000, *((0,) * 90,) * 3, False)
+    brief = IncidentBrief("", previous_ended_ms=T - 15_000, next_began_ms=T + 35_000)
+    fitted = incident_trend(trend, replace(INCIDENT, closed_ms=T + 20_000), brief)
+    assert (len(fitted.latency_ms), fitted.end_ms) == (4, T + 30_000)
