@@ -340,6 +340,8 @@ def _votes(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> s
     text = f"{accepts} of {agents} agents agree"
     if rejects := proposal.count(AssessmentVerdict.REJECT):
         text += f", {rejects} against"
+    if (certificate := incident.attempt.certificate) is not None:
+        return f"{text}; {len(certificate.signatures)} signed the fix"
     needed = voting.threshold_of(proposal.plan.risk, machine.genesis)
     quorum = machine.genesis.quorum
     return f"{text} ({required_votes(needed, quorum)})" if accepts < quorum else text

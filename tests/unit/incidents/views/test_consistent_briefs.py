@@ -15,6 +15,7 @@ from engine.core.types import (
 )
 from engine.incidents.views import Projection
 from engine.incidents.views.brief_writer import BriefWriter
+from engine.incidents.views.briefs import _votes
 from engine.incidents.views.change_facts import change_row
 from engine.incidents.views.fleet import service_rows
 from engine.incidents.views.undo_plans import describe_undo_plan
@@ -30,7 +31,7 @@ from engine.summary.what_changed import with_later_verdicts
 from engine.telemetry.cadence import EVERY_SECOND
 from engine.telemetry.samples import LinkObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.cluster_harness import DIAGNOSIS, MANIFEST, ClusterHarness
+from tests.cluster_harness import AGENTS, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
 from tests.unit.incidents.views.test_projection import DIAGNOSIS_SAID
 
@@ -156,3 +157,13 @@ def test_the_impact_names_only_the_failing_work_of_the_incident() -> None:
     assert row is not None
     assert row.brief is not None
     assert row.brief.impact == "Background work is failing: invoices"
+
+
+def test_the_votes_on_a_certified_fix_say_that_it_was_signed() -> None:
+    harness = ClusterHarness()
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    harness.certify()
+
+    assert _votes(harness.incident, harness.council) == "3 of 5 agents agree; 4 signed the fix"
