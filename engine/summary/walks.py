@@ -18,6 +18,7 @@ from engine.stream.findings import ShownFinding
 from engine.summary.findings import is_symptom, request_path
 from engine.summary.model import IncidentSummary, SuspectedCause
 
+_NEXT = "Next: "
 _VAGUE_KINDS = frozenset(
     {FaultKind.ERRORS, FaultKind.SLOW, FaultKind.HANG, FaultKind.UNREACHABLE, FaultKind.CRASH}
 )
@@ -140,7 +141,8 @@ def all_hops(summary: IncidentSummary) -> list[str]:
 
 def _stored_text(summary: IncidentSummary) -> list[str]:
     is_confirmed = bool(summary.suspects) and summary.suspects[0].is_confirmed
-    return request_path(summary.findings, is_confirmed=is_confirmed)
+    hops = request_path(summary.findings, is_confirmed=is_confirmed)
+    return [it for it in hops if not (summary.is_over and it.startswith(_NEXT))]
 
 
 def _additions(walk: RequestWalk, summary: IncidentSummary, *, is_brief: bool = False) -> list[str]:
@@ -165,7 +167,9 @@ def _additions(walk: RequestWalk, summary: IncidentSummary, *, is_brief: bool = 
     text = found.evidence if is_repeat else f"{found.statement} {found.evidence}".rstrip()
     lines = [text] if text else []
     is_useful = found.next_command and (found.is_repair or is_stronger or stated is None)
-    return [*lines, f"Next: {found.next_command}"] if is_useful and not is_brief else lines
+    # After the incident, the command's process or file may be gone, or be another one.
+    is_shown = is_useful and not (is_brief or summary.is_over)
+    return [*lines, f"{_NEXT}{found.next_command}"] if is_shown else lines
 
 
 def _is_about(found: WalkedCause, suspect: SuspectedCause) -> bool:

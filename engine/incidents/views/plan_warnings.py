@@ -5,7 +5,8 @@ from engine.agents.fixes.databases import reading_for
 from engine.agents.fixes.disks import listed_files
 from engine.agents.fixes.floods import blocked_client
 from engine.changes.undo_risks import merged_risks, risk_warning
-from engine.core.types import RemediationPlan, RevertChange
+from engine.checks.sites.walk_causes import SUSPENDED
+from engine.core.types import RemediationPlan, RestartService, RevertChange
 from engine.summary.guarded_phrases import irreversibility_warning
 from engine.summary.phrases import join_with_and
 from engine.symptoms.data_loss import interrupted_jobs, unsaved_data
@@ -43,8 +44,27 @@ def specific_warnings(
         for describe in (listed_files, certificate_source, blocked_client):
             sentences += [describe(it, window, now_ms) for it in plan.actions]
         sentences += unsaved_data(plan, window)
+        restarted = (it.service for it in plan.actions if isinstance(it, RestartService))
+        sentences += (_resume_advice(it, window, now_ms) for it in restarted)
         sentences += (f"A job may be lost: {it}." for it in interrupted_jobs(plan, window))
     return tuple(dict.fromkeys(filter(None, sentences)))
+
+
+def _resume_advice(service: str, window: SlidingWindow, now_ms: int) -> str:
+    """Return how to resume ``service`` instead of restarting it, or "" if it is not suspended."""
+    causes = (it.walked_cause for it in window.checks.current(now_ms))
+    commands = (
+        it.next_command
+        for it in causes
+        if it and it.check == SUSPENDED.id and it.is_repair and it.services[:1] == (service,)
+    )
+    if command := next(commands, ""):
+        how = f"run {command}"
+    elif window.is_halted(service, now_ms):
+        how = "send SIGCONT to its processes"
+    else:
+        return ""
+    return f"{service} is only suspended. To resume it without a restart, {how} instead."
 
 
 def _secret_warning(action: RevertChange, window: SlidingWindow | None) -> str:

@@ -9,6 +9,7 @@ from engine.consensus.cluster.fleet_manifest import (
 )
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import FaultKind, InstanceId, RestartService, ServiceName
+from engine.incidents.views.plan_warnings import plan_warning
 from engine.symptoms.recovery import has_recovered
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
@@ -90,3 +91,15 @@ def test_the_incident_is_not_resolved_while_the_worker_is_suspended() -> None:
     fleet.halted = False
     fleet.live(30)
     assert has_recovered(window, FLEET, fleet.now_ms - 20_000, fleet.now_ms, (WORKER,))
+
+
+def test_the_approver_of_a_restart_learns_that_the_worker_can_be_resumed() -> None:
+    fleet = Fleet()
+    fleet.live(30)
+    fleet.halted = True
+    fleet.live(25)
+
+    [incident] = fleet.harness.council.incidents.values()
+    assert incident.attempt.live is not None
+    window = fleet.windows[AGENTS[0]]
+    assert "SIGCONT" in plan_warning(incident.attempt.live.plan, window, fleet.now_ms)

@@ -21,6 +21,7 @@ from engine.checks.sites.catalogue import (
 from engine.checks.tracking import with_chain
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.core.types import IncidentDiagnosed, PlanProposed
+from engine.incidents.views.plan_warnings import plan_warning
 from engine.incidents.views.situation import troubles
 from engine.incidents.views.timeline_fields import title_of
 from engine.notify.channels.discord import render_discord_message
@@ -42,6 +43,7 @@ from engine.topology.health import Availability
 from engine.topology.model import SystemMap
 from engine.walk.findings import reproduced_findings, request_chain
 from engine.walk.model import Cause, Step, StepResult, Walk
+from tests.cluster_harness import restart
 from tests.unit.agents.checked_site import CHECKS, DB, REDIS, WEB, WIKI
 from tests.unit.agents.test_site_outages import fail, server_with
 
@@ -51,7 +53,7 @@ def server():
     return server_with(CHECKS | {it.id: it for it in (SITE_DOWN, RESULT, *WALK_CHECKS)})
 
 
-def outage(server, check, service, *, is_confirmed):
+def outage(server, check, service, *, is_confirmed, is_repair=False):
     cause = WalkedCause(
         check=check,
         object=CheckedObject("host", "mail.internal"),
@@ -60,6 +62,7 @@ def outage(server, check, service, *, is_confirmed):
         evidence="A file has changed.",
         services=(service,),
         next_command="getent ahosts mail.internal",
+        is_repair=is_repair,
     )
     walk = RequestWalk(hops=("down", "✓ proxy", "✗ web logs"), failing_hop="web logs", cause=cause)
     fail(server, "shop.test", 500)
@@ -192,3 +195,12 @@ def test_the_title_of_a_diagnosis_and_of_a_proposal_is_a_field(server):
     outage(server, "walk.logged_error", WEB, is_confirmed=False)
     titles = {type(it): title_of(it, server.council) for it in reversed(server.submitted)}
     assert (titles[IncidentDiagnosed], titles[PlanProposed]) == ("web errors", "restart web")
+
+
+def test_the_command_that_resumes_a_service_is_shown_only_until_the_incident_closes(server):
+    summary = outage(server, "walk.suspended", WEB, is_confirmed=True, is_repair=True)
+    command = "getent ahosts mail.internal"
+    plan = replace(restart(), actions=(replace(restart().actions[0], service=WEB),))
+    assert command in plan_warning(plan, server.windows[0], server.now_ms)
+    assert all_hops(summary)[-1] == f"Next: {command}"
+    assert command not in " ".join(all_hops(replace(summary, is_over=True)))
