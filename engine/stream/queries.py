@@ -293,6 +293,8 @@ class IncidentHistory(msgspec.Struct, frozen=True):
     availability: float | None = None
     method: str = ""
     """One sentence on how availability was measured."""
+    recorded_since_ms: int = 0
+    """When the ledger began, if the figures cover only the time since then. Otherwise 0."""
 
 
 class IncidentDetails(msgspec.Struct, frozen=True):

@@ -27,6 +27,9 @@ PERIODS = (7, 30, 90)
 DEFAULT_PERIOD = 30
 MAX_INCIDENTS = 200
 """The number of incidents listed, which keeps the page small."""
+_OF_SITES = (
+    "A site's figure in the Overview covers only that site's monitored time in the last 24 hours."
+)
 
 
 def history_page(
@@ -51,7 +54,7 @@ def history_page(
                 (
                     day,
                     None if it.availability is None else 1 - it.availability,
-                    f"{_availability(it.availability)} available",
+                    _unavailability(it.availability),
                 )
                 for day, it in named
             ],
@@ -62,12 +65,15 @@ def history_page(
     if len(history.incidents) > MAX_INCIDENTS:
         listed += paragraph(f"Only the newest {MAX_INCIDENTS} incidents are listed.", "hint")
     count = max(len(history.incidents), sum(it.incidents for it in history.days))
+    since = ""
+    if history.recorded_since_ms and history.availability is not None:
+        since = f" since {format_time(history.recorded_since_ms, zone, '%b %d, %H:%M %Z')}"
     totals = (
         ("Incidents", str(count)),
         ("MTTR", _duration(history.mttr_ms)),
-        ("Availability", _availability(history.availability)),
+        (f"Availability{since}", _availability(history.availability)),
     )
-    note = paragraph(f"MTTR is the mean time to recovery. {history.method}", "hint")
+    note = paragraph(f"MTTR is the mean time to recovery. {history.method} {_OF_SITES}", "hint")
     parts = {
         "heading": f"<h1>History</h1><p>{periods}</p>{figures(totals)}",
         "charts": card("By day", charts and f'<div class="charts">{charts}</div>{note}'),
@@ -85,6 +91,13 @@ def _availability(fraction: float | None) -> str:
     if fraction is None:
         return NOT_MEASURED
     return f"{math.floor(fraction * 100_000 + 1e-6) / 1_000:g}%"
+
+
+def _unavailability(availability: float | None) -> str:
+    """Format the rest of an availability, rounded up so that an outage never appears as 0%."""
+    if availability is None:
+        return NOT_MEASURED
+    return f"{(100_000 - math.floor(availability * 100_000 + 1e-6)) / 1_000:g}%"
 
 
 def _incident(it: PastIncident, zone: tzinfo | None) -> str:

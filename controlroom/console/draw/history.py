@@ -69,13 +69,16 @@ def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
     }
 
 
-def reliability_text(history: IncidentHistory) -> str:
+def reliability_text(history: IncidentHistory, zone: tzinfo | None = None) -> str:
     """Return the number of incidents, the MTTR and the availability of the whole period."""
     count = sum(day.incidents for day in history.days)
     mttr = "–" if history.mttr_ms is None else format_time_span(history.mttr_ms)
     # Rounded down, so that a period with an outage never reads 100%.
     share = history.availability
     available = "not measured" if share is None else f"{int(share * 1e5 + 1e-6) / 1e3:g}%"
+    if share is not None and history.recorded_since_ms:
+        began = datetime.fromtimestamp(history.recorded_since_ms / 1_000, UTC).astimezone(zone)
+        available += f" since {began:%b %d %H:%M}"
     return f"{count} incident{'' if count == 1 else 's'}, MTTR {mttr}, availability {available}"
 
 

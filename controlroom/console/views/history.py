@@ -132,7 +132,7 @@ class HistoryView(View):
         if history is None:
             lines = pending_lines(error, width)
         else:
-            title += f": {reliability_text(history)}{' (not up to date)' if error else ''}"
+            title += f": {reliability_text(history, self.context.zone)}{' (not up to date)' if error else ''}"
             is_wide = width >= 3 * MIN_CHART_WIDTH
             height = max(4, min(10 if is_wide else 6, self.size.height // 4))
             lines = reliability_lines(history, width, height, self.context.zone)

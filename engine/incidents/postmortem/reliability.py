@@ -19,7 +19,8 @@ _BY_PROBE = "Availability is the share of time in which the SLO probe succeeded.
 _NOT_MEASURED = "Availability is not measured, because there is no probe and no request count."
 _BY_INCIDENTS = (
     "Availability is the share of time without an incident in which probes or user requests "
-    "failed. Time in which Incident Commander was not running counts as available."
+    "failed, since Incident Commander first started. If it was stopped later, that time counts as "
+    "available."
 )
 
 
@@ -75,6 +76,7 @@ def reliability(
         mttr_ms=total.mttr_ms,
         availability=total.availability,
         method=_BY_PROBE if is_probed else _BY_INCIDENTS,
+        recorded_since_ms=began_ms if began_ms > starts[0] else 0,
     )
 
 
