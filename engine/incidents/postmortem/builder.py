@@ -1,6 +1,6 @@
 """Builds a postmortem from an incident's log entries and the engine's state history. No I/O."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import islice, pairwise
 
 from msgspec.structs import replace
@@ -80,6 +80,7 @@ def build_postmortem(
     doubts: Sequence[str] = (),
     probes: ProbeEvidence = NO_EVIDENCE,
     neighbours: tuple[int, int] = (0, 0),
+    replaced: Collection[str] = (),
 ) -> Postmortem:
     """Build the postmortem of one incident.
 
@@ -90,6 +91,7 @@ def build_postmortem(
         doubts: Warnings about data that could not be read.
         probes: The agents' recorded probe results.
         neighbours: When the previous incident ended and the next one began, or 0. Graphs omit both.
+        replaced: The agents that have got a new key since the incident.
     """
     incident = gathered.incident
     assert incident is not None, "a postmortem needs an incident that is in the ledger"
@@ -116,7 +118,7 @@ def build_postmortem(
         incident,
         alike,
         times.notice_ms,
-        sorted(gathered.council.proven),
+        sorted(it for it in gathered.council.proven if it not in replaced),
         is_sure=cause.is_sure,
         told=cause.suspect.told if cause.suspect else "",
         meanwhile=meanwhile,

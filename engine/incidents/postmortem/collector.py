@@ -211,6 +211,9 @@ class IncidentCollector:
     def _keep(self, key: str, row: TimelineEntry) -> None:
         if key != self.key and not (not key and self._is_open and row.kind in _GLOBAL_EVENT_KINDS):
             return
+        if not self.record:  # The timeline may begin with a quarantine from before the incident.
+            earlier = (it for it in self._story.timeline(self.key) if it.kind == "convicted")
+            self.record += (it for it in earlier if it.sequence_number < row.sequence_number)
         if len(self.record) < MAX_RECORD:
             self.record.append(row)
         else:

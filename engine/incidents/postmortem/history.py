@@ -9,7 +9,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.ledger.epoch_file import effective_fleet
+from engine.consensus.ledger.epoch_file import effective_fleet, read_epoch_configs
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.core.codec import Malformed
 from engine.core.paths import STATE_HISTORY_FILE_NAME, DataPaths
@@ -309,6 +310,7 @@ class IncidentHistory:
             doubts,
             self.probes(key),
             self._neighbours(key, of_all),
+            self._replaced_agents(gathered.council),
         )
         ends_ms = gathered.newest_ms if is_open and self.is_copy else 0
         told = replace(
@@ -319,6 +321,20 @@ class IncidentHistory:
             clock_step_ms=sum(step_ms for _, step_ms in found.steps),
         )
         return told, gathered
+
+    def _replaced_agents(self, machine: IncidentStateMachine) -> list[str]:
+        """Return the agents that ``machine`` has quarantined, and that have another key by now."""
+        if not machine.proven:
+            return []
+        path = DataPaths(data_dir_of_ledger(self.ledger)).charters
+        try:
+            newest = read_epoch_configs(path, self._fold.genesis, Ed25519Verifier())[-1]
+        except Malformed:
+            return []
+        if newest.epoch <= machine.genesis.epoch:
+            return []
+        then, now = machine.genesis.agent_keys(), newest.agent_keys()
+        return [it for it in machine.proven if then.get(it) != now.get(it)]
 
     def probes(self, key: str) -> ProbeEvidence:
         """Return the results of the agents' probes and the sites' probes during the incident ``key``.

@@ -75,6 +75,8 @@ _NOT_SHOWN = frozenset(
 )
 TOLERANCE_MS = 2_000
 """A time of receipt this close to the agents' time is kept, so that displayed times do not jump."""
+QUARANTINE_LEAD_MS = 60_000
+"""A quarantine while no incident is open is shown in the next one, if that opens within this time."""
 AWAIT_TIMES_MS = 3_000
 """How long to wait for the agents' times before notifying that an incident has closed."""
 _ATTRIBUTE_TEXTS = {
@@ -157,6 +159,8 @@ class IncidentTimelines:
         """The agents that were quarantined before the current entry."""
         self._convicted: tuple[str, ...] = ()
         """The agents that the current entry quarantines implicitly."""
+        self._quarantines: deque[TimelineEntry] = deque(maxlen=council.genesis.n)
+        """The quarantines that no timeline has yet. A snapshot does not have them."""
         self._batches: deque[LedgerRow] = deque(maxlen=MAX_BATCHES)
         self.opened_ms: dict[IncidentKey, int] = {}
         self.closed_ms: dict[IncidentKey, int] = {}
@@ -339,8 +343,16 @@ class IncidentTimelines:
             at_ms, happening.sequence_number, kind, who, text, outcome, concerned, title, note
         )
         everywhere = key is None and happening.kind in _GLOBAL_EVENT_KINDS
-        for timeline in self._where(key, everywhere=everywhere):
+        timelines = self._where(key, everywhere=everywhere)
+        for timeline in timelines:
+            if not timeline:
+                timeline.extend(
+                    it for it in self._quarantines if at_ms - it.at_ms <= QUARANTINE_LEAD_MS
+                )
+                self._quarantines.clear()
             timeline.append(row)
+        if happening.kind == "convicted" and not timelines:
+            self._quarantines.append(row)
         self.news.append(LaneEvent(Lane.TIMELINE, key or "", timeline=row))
 
     def _meaning(

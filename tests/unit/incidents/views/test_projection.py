@@ -518,3 +518,15 @@ def test_every_open_incident_has_a_row_with_its_start_time() -> None:
 
     assert len(rows) == len(subjects) > 8
     assert all(it.opened_ms for it in rows)
+
+
+@pytest.mark.parametrize(("earlier_ms", "is_listed"), [(1_000, True), (600_000, False)])
+def test_a_quarantine_just_before_an_incident_is_in_its_timeline(
+    earlier_ms: int, is_listed: bool
+) -> None:
+    harness = Watched(convict=lambda *_: True)
+    harness.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
+    harness.now_ms += earlier_ms
+    harness.open()
+
+    assert [it.kind for it in harness.state.timeline].count("convicted") == is_listed
