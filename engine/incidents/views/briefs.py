@@ -214,9 +214,9 @@ def _impact(summary: IncidentSummary, context: BriefContext) -> str:
     if not impact:
         if context.recent_errors_permille:
             share = format_user_share(context.recent_errors_permille)
-            return (
-                f"Up to {share} of requests to {context.impact_service} failed in the last minute"
-            )
+            is_bound = context.recent_errors_permille < 10  # It reads "less than 1%".
+            share = capitalize_first(share) if is_bound else f"Up to {share}"
+            return f"{share} of requests to {context.impact_service} failed in the last minute"
         return "No failed user requests have been counted yet"
     since_ms = summary.felt.since_ms or summary.since_ms
     # Whole minutes, so that the brief does not change every second.

@@ -84,7 +84,10 @@ def _unavailable_checks(reports: Iterable[CheckReport]) -> Iterator[GapRow]:
             one = CheckReport(at_ms=report.at_ms, collectors=(status,), node=report.node)
             for name in unavailable_check_rows([one]):
                 grant = f"Grant {status.permission}" if status.permission else ""
-                what = f"{name.removeprefix(CHECK_SOURCE_PREFIX)} ({fact})"
+                subject = name.removeprefix(CHECK_SOURCE_PREFIX)
+                if status.name.casefold() == status.service.casefold():  # Not "Redis of redis".
+                    subject = status.service + (f" on {report.node}" if report.node else "")
+                what = f"{subject} ({fact})"
                 remedy = fix or grant or f"For details, run: {COMMAND} inspect"
                 yield GapRow(name, status.service, f"Not checked: {what}", remedy, what)
 

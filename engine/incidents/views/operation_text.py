@@ -74,6 +74,15 @@ _OUTCOMES = {
     OutcomeKind.UNKNOWN: "outcome unknown",
 }
 
+_USED_RESOURCES = {
+    SignalKind.FILES: "file descriptor",
+    SignalKind.MEMORY: "memory",
+    SignalKind.DISK: "disk",
+    SignalKind.POOL: "connection pool",
+    SignalKind.QUOTA: "quota",
+    SignalKind.PROCESSOR: "CPU",
+}
+
 
 def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operation
     """Describe a ledger operation in one line, without its author or its type name."""
@@ -85,7 +94,7 @@ def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operatio
         case ForecastWarning():
             at = format_utc_time(operation.crosses_at_ms)
             span = f"{format_utc_time(operation.earliest_ms)} to {format_utc_time(operation.latest_ms)}"
-            return f"{signal_in_words(operation.signal)} crosses its limit at {at} UTC ({span})"
+            return f"{usage_in_words(operation.signal)} would reach its limit at {at} UTC ({span})"
         case PlanProposed():
             return plan_in_words(operation.plan)
         case PlanRequested():
@@ -211,6 +220,12 @@ def signal_in_words(signal: SignalId) -> str:
     """Describe a signal, as in ``orders→payments errors``."""
     where = f"{signal.caller}→{signal.service}" if signal.caller else signal.service
     return f"{where} {signal.kind}"
+
+
+def usage_in_words(signal: SignalId) -> str:
+    """Describe a forecast's signal, as in ``the file descriptor usage of catalog``."""
+    resource = _USED_RESOURCES.get(signal.kind)
+    return f"the {resource} usage of {signal.service}" if resource else signal_in_words(signal)
 
 
 def anomaly_in_words(anomaly: Anomaly) -> str:

@@ -7,7 +7,12 @@ from msgspec.structs import replace
 
 from engine.checks.model import CheckReport  # noqa: TC001
 from engine.consensus.epochs import Epochs
-from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine, StateEvent
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+    StateEvent,
+)
 from engine.core.types import AgentId, AgentProbeReport, LedgerEntry, MuteKind, Vitals
 from engine.incidents.views.alarms import escalation_alarms, fault_limit_alarms
 from engine.incidents.views.change_facts import with_undo_notice
@@ -22,7 +27,7 @@ from engine.incidents.views.coverage import (
 )
 from engine.incidents.views.fleet import link_rows, service_rows
 from engine.incidents.views.incident import incident_row, incident_to_show, other_open_incidents
-from engine.incidents.views.operation_text import describe, signal_in_words
+from engine.incidents.views.operation_text import describe, usage_in_words
 from engine.incidents.views.probe import ProbeHistory
 from engine.incidents.views.probe_status import UserProbeTracker
 from engine.incidents.views.questions import UnknownNameQuestions
@@ -307,9 +312,17 @@ class Projection:
         ]
 
     def _forecasts(self) -> list[str]:
-        warned = {
-            signal_in_words(warning.signal): warning.crosses_at_ms
-            for warnings in self._council.warnings.values()
-            for warning in warnings.values()
+        """Return a notice for each forecast that no fix has made obsolete."""
+        incidents = self._council.incidents.values()
+        fixed = {
+            it.key
+            for it in incidents
+            if it.status is IncidentStatus.ACTED or it.status is IncidentStatus.RECOVERED
         }
-        return [f"forecast: {signal} will cross its limit" for signal in sorted(warned)]
+        warned = {
+            usage_in_words(warning.signal)
+            for key, warnings in self._council.warnings.items()
+            for warning in warnings.values()
+            if key not in fixed
+        }
+        return [f"forecast: {signal} will reach its limit" for signal in sorted(warned)]

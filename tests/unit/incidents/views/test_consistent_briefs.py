@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from engine.checks.model import CheckReport, CollectorStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     ChangeKind,
@@ -15,14 +16,15 @@ from engine.core.types import (
 )
 from engine.incidents.views import Projection
 from engine.incidents.views.brief_writer import BriefWriter
-from engine.incidents.views.briefs import _votes
+from engine.incidents.views.briefs import BriefContext, _impact, _votes
 from engine.incidents.views.change_facts import change_row
 from engine.incidents.views.fleet import service_rows
+from engine.incidents.views.gaps import _unavailable_checks
 from engine.incidents.views.undo_plans import describe_undo_plan
 from engine.stream.changes import ShownChange, WhatChanged
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import Health, ScreenState, SloRow, WorkRow
-from engine.summary.builder import build_summary, describe_hypothesis
+from engine.summary.builder import SummaryContext, build_summary, describe_hypothesis
 from engine.summary.change_text import change_statement
 from engine.summary.formatting import broke, short_headline
 from engine.summary.impact import ImpactTracker
@@ -167,3 +169,20 @@ def test_the_votes_on_a_certified_fix_say_that_it_was_signed() -> None:
     harness.certify()
 
     assert _votes(harness.incident, harness.council) == "3 of 5 agents agree; 4 signed the fix"
+
+
+@pytest.mark.parametrize(("permille", "share"), [(3, "Less than 1%"), (40, "Up to 4%")])
+def test_a_share_of_recent_errors_has_one_bound(permille: int, share: str) -> None:
+    harness = ClusterHarness()
+    harness.open()
+    summary = build_summary(harness.incident, harness.council, SummaryContext())
+    context = BriefContext(impact_service="gateway", recent_errors_permille=permille)
+
+    assert _impact(replace(summary, felt=type(summary.felt)()), context).startswith(f"{share} of")
+
+
+def test_a_store_that_is_named_after_its_product_is_named_once() -> None:
+    status = CollectorStatus(name="Redis", checks=(), service="redis", error="timeout")
+    [gap] = _unavailable_checks([CheckReport(at_ms=1, collectors=(status,))])
+
+    assert gap.summary == "Not checked: redis (timeout)"

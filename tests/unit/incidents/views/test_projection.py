@@ -22,6 +22,7 @@ from engine.core.types import (
     CommandId,
     EquivocationProven,
     FaultKind,
+    ForecastWarning,
     Hypothesis,
     HypothesisEvidence,
     IncidentCorroborated,
@@ -530,3 +531,20 @@ def test_a_quarantine_just_before_an_incident_is_in_its_timeline(
     harness.open()
 
     assert [it.kind for it in harness.state.timeline].count("convicted") == is_listed
+
+
+def test_a_forecast_is_a_notice_until_the_fix_is_applied() -> None:
+    harness, notice = (
+        Watched(),
+        "forecast: the file descriptor usage of payments will reach its limit",
+    )
+    signal = SignalId(PAYMENTS, SignalKind.FILES)
+    harness.open()
+    harness.say(PREDICTION, ForecastWarning(harness.key, signal, NOW_MS, NOW_MS, NOW_MS))
+    harness.decide(restart())
+    harness.certify()
+    assert notice in harness.state.notices
+
+    harness.act()
+
+    assert notice not in harness.state.notices
