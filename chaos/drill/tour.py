@@ -181,9 +181,8 @@ def _outage(record: RunRecord) -> str:
     if record.recover_s is None:
         return "not recovered"
     outage_s = record.recover_s - record.impact_s
-    return (
-        _seconds(outage_s) if outage_s >= 1 else "under 1 s"
-    )  # A recovery is dated to the second.
+    # A recovery is dated to the second.
+    return _seconds(outage_s) if outage_s >= 1 else "under 1 s"
 
 
 def _seconds(value: float | None) -> str:

@@ -285,6 +285,9 @@ def with_files(
     grown = min(shown[0].size_bytes, 3_600 * shown[0].growth_bytes_per_s)
     if spool and spool.size_bytes > max(2 * grown, finding.limit // 240):
         lead = _growing(spool)
+        # A file that was written at once shows no growth, but may be what has filled the disk.
+        if finding.check == FULL.id and by_size[0].size_bytes > 10 * spool.size_bytes:
+            lead = f"Largest file: {_file(by_size[0])}. {lead}"
     details = tuple(map(_file, shown[:MAX_FILES]))
     return replace(finding, summary=f"{finding.summary} {lead}.", details=details)
 

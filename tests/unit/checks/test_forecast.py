@@ -6,15 +6,19 @@ import subprocess
 import sys
 
 import pytest
+from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.host.disks import (
+    FULL,
     DiskEvaluator,
     Filesystem,
+    FileUsage,
     Mount,
+    NewFiles,
     with_deleted_log,
     with_files,
     with_new_files,
@@ -148,6 +152,14 @@ def test_a_directory_of_many_new_files_is_named_instead_of_the_largest_file(tmp_
     found, new = filling("/var/spool", 80), finder.new_files(*search)
     assert f"{spool} (30 files" in with_files(found, finder.files(*search), new).summary
     assert f"{spool} (30 files" in with_new_files(found, new).summary
+
+
+def test_a_few_new_files_do_not_hide_the_dump_that_has_filled_the_disk():
+    full = replace(filling("/var/db", 80), check=FULL.id, limit=400 << 20)
+    dump, tables = FileUsage("/var/db/dump.sql", 300 << 20), NewFiles("/var/db/base", 92, 4 << 20)
+    summary = with_files(full, [dump], [tables]).summary
+    assert "Largest file: /var/db/dump.sql" in summary
+    assert "Growing fastest: /var/db/base" in summary
 
 
 def test_only_a_large_deleted_log_blames_its_service():
