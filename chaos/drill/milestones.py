@@ -60,7 +60,7 @@ def milestones(
             step = later
         else:
             continue
-        key = (attempt if step[0] in ("agreed", "acted") else 0, *step)
+        key = (attempt if step[0] in ("agreed", "acted") else 0, step[0], step[1])
         found.setdefault(key, Milestone((received.received_ns - injected_ns) / SECOND_NS, *step))
     return list(found.values())[:MAX_MILESTONES]
 
