@@ -68,7 +68,7 @@ class NarratedDrills:
             self._report(f"read the incident report: {COMMAND} incident show --ledger {ledger}")
 
     async def _tour(self, stops: Sequence[tour.TourStop], *, shows_progress: bool) -> None:
-        cap_s = tour.RECOVERY_CAP_S if shows_progress else RECOVERY_CAP_S
+        cap_s = tour.FULL_TOUR_CAP_S if shows_progress else RECOVERY_CAP_S
         for number, stop in enumerate(stops, 1):
             if number > 1:
                 await asyncio.sleep(READING_TIME_S * self._in_console)

@@ -15,7 +15,7 @@ INTRODUCTION = (
     "Five agents are learning the shop's normal traffic. Four of them must sign each fix. "
     "The first fault follows in half a minute."
 )
-RECOVERY_CAP_S = 150.0
+FULL_TOUR_CAP_S = 150.0
 """How long an incident of the full tour may take. It is generous, because the machine may be slow."""
 
 
