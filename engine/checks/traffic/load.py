@@ -7,6 +7,7 @@ because a site that is broken for another reason has a busiest client too.
 
 from collections import Counter, deque
 from collections.abc import Iterable, Sequence
+from operator import attrgetter
 
 import msgspec
 
@@ -18,6 +19,8 @@ CLIENT, USER_AGENT, ROUTE = "client", "user-agent", "route"
 BIN_MS, MAX_BINS = 5_000, 180
 MAX_OPEN_SOURCES, MAX_KEPT_SOURCES = 1_024, 12
 """The sources that the newest bin counts, and the busiest of them that an older bin keeps."""
+_MAX_NEW_SOURCES = 64
+"""The sources of each kind that one reading of a log adds to."""
 MAX_VARIANTS = 4
 WINDOW_MS, ACTIVE_MS, IMPACT_MS = 30_000, 15_000, 60_000
 MIN_REQUESTS, MIN_HEAVY_REQUESTS = 60, 300
@@ -37,10 +40,10 @@ _GAVE_UP = frozenset({ABANDONED, 504})
 
 Source = tuple[str, str]
 """The kind and the name of something that sends or receives requests."""
-_Group = tuple[str, str, str, str, bool, tuple[int, int, int]]
-"""Requests' client, user agent, route and upstream, whether they were forwarded, and their outcome."""
-_SERVED = (1, 0, 0)
+_Row = tuple[Request, str, str]
+"""A request with its client's address and its route."""
 _UNKNOWN = ("", "-")
+_upstream_of = attrgetter("upstream")
 
 
 class Tally(msgspec.Struct, gc=False):
@@ -84,44 +87,29 @@ class _Bin(msgspec.Struct):
     def count(self, source: Source) -> int:
         return self.sources[source].requests if source in self.sources else 0
 
-    def add(self, groups: dict[_Group, list[int]]) -> None:
-        """Add groups of requests to the total and to their sources.
-
-        This loop runs four times for most lines of a log, so it does not call ``Tally.add``.
-        """
-        for group, (count, duration_ms) in groups.items():
-            client, agent, route, upstream, is_forwarded, outcome = group
-            entries = (
-                (None, ""),
-                ((CLIENT, client), agent),
-                ((USER_AGENT, agent), client),
-                ((ROUTE, route), client),
-            )
-            for source, variant in entries[:1] if is_own_probe(agent) else entries:
-                if source is None:
-                    tally = self.total
-                elif (known := self.sources.get(source)) is not None:
-                    tally = known
-                    if len(tally.variants) < MAX_VARIANTS:
-                        tally.variants.add(variant)
-                elif source[1] in _UNKNOWN:
-                    continue
-                else:
-                    if len(self.sources) >= MAX_OPEN_SOURCES:
-                        self.trim(MAX_OPEN_SOURCES // 8)
-                    tally = self.sources[source] = Tally(0, 0, 0, 0, 0, {variant})
-                tally.requests += count
-                tally.duration_ms += duration_ms
-                if outcome is _SERVED:
-                    tally.served += count
-                else:
-                    tally.served += count * outcome[0]
-                    tally.waited += count * outcome[1]
-                    tally.failed += count * outcome[2]
-                if is_forwarded:
-                    tally.is_forwarded = True
-                if upstream:
-                    tally.upstream = upstream
+    def add(self, rows: Sequence[_Row]) -> None:
+        """Add requests to the total and to their busiest sources."""
+        self.total.add(_tally([it[0] for it in rows]))
+        agents = [it[0].agent[:MAX_AGENT_CHARS] for it in rows]
+        if probes := set(filter(is_own_probe, set(agents))):
+            rows = [it for it, agent in zip(rows, agents, strict=True) if agent not in probes]
+            agents = [it for it in agents if it not in probes]
+        requests, clients = [it[0] for it in rows], [it[1] for it in rows]
+        for kind, names, variants in (
+            (CLIENT, clients, agents),
+            (USER_AGENT, agents, clients),
+            (ROUTE, [it[2] for it in rows], clients),
+        ):
+            for name, positions in _busiest(names).items():
+                if name not in _UNKNOWN:
+                    tally = self.sources.setdefault((kind, name), Tally())
+                    tally.add(_tally([requests[it] for it in positions]))
+                    for position in positions:
+                        if len(tally.variants) >= MAX_VARIANTS:
+                            break
+                        tally.variants.add(variants[position])
+        if len(self.sources) > MAX_OPEN_SOURCES:
+            self.trim(MAX_OPEN_SOURCES // 8)
 
     def trim(self, kept: int) -> None:
         if len(self.sources) > kept:
@@ -152,14 +140,14 @@ class SiteLoad:
     def __init__(self) -> None:
         self._bins: deque[_Bin] = deque(maxlen=MAX_BINS)
 
-    def add(self, now_ms: int, requests: Iterable[tuple[Request, str, str]]) -> None:
+    def add(self, now_ms: int, requests: Iterable[_Row]) -> None:
         """Count requests, each with its client's address and its route."""
         start_ms = now_ms - now_ms % BIN_MS
         if not self._bins or self._bins[-1].start_ms < start_ms:
             if self._bins:
                 self._bins[-1].trim(MAX_KEPT_SOURCES)
             self._bins.append(_Bin(start_ms, Tally(), {}))
-        self._bins[-1].add(_group(requests))
+        self._bins[-1].add(list(requests))
 
     def surges(self, now_ms: int, sampled_until_ms: int = 0) -> list[Surge]:
         """Return the sources that dominate now. Before ``sampled_until_ms``, lines are missing."""
@@ -190,18 +178,29 @@ def can_occupy_worker(request: Request) -> bool:
     )
 
 
-def _group(requests: Iterable[tuple[Request, str, str]]) -> dict[_Group, list[int]]:
-    """Return the number and the total duration of the requests that are alike."""
-    groups: dict[_Group, list[int]] = {}
-    for it, client, route in requests:
-        duration_ms, is_forwarded = it.duration_ms, it.forwarded_for not in _UNKNOWN
-        outcome = _SERVED if it.status < ABANDONED and duration_ms < SLOW_MS else _outcome(it)
-        key = (client, it.agent[:MAX_AGENT_CHARS], route, it.upstream[:80], is_forwarded, outcome)
-        sums = groups.setdefault(key, [0, 0])
-        sums[0] += 1
-        if duration_ms > 0:
-            sums[1] += duration_ms
-    return groups
+def _busiest(names: Sequence[str]) -> dict[str, list[int]]:
+    """Return the positions of the most frequent names. A rarer source cannot dominate a site."""
+    positions = {it: list[int]() for it, _ in Counter(names).most_common(_MAX_NEW_SOURCES)}
+    for position, name in enumerate(names):
+        if name in positions:
+            positions[name].append(position)
+    return positions
+
+
+def _tally(requests: Sequence[Request]) -> Tally:
+    unusual = [
+        _outcome(it) for it in requests if it.status >= ABANDONED or it.duration_ms >= SLOW_MS
+    ]
+    served, waited, failed = map(sum, zip((0, 0, 0), *unusual, strict=True))
+    return Tally(
+        requests=len(requests),
+        served=len(requests) - len(unusual) + served,
+        waited=waited,
+        failed=failed,
+        duration_ms=sum([it.duration_ms for it in requests if it.duration_ms > 0]),
+        is_forwarded=not {it.forwarded_for for it in requests}.issubset(_UNKNOWN),
+        upstream=next(filter(None, map(_upstream_of, reversed(requests))), "")[:80],
+    )
 
 
 def _outcome(request: Request) -> tuple[int, int, int]:

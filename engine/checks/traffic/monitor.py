@@ -67,6 +67,7 @@ Its client has probably given up, which a proxy often does not notice, so the lo
 """
 MAX_UPSTREAMS = 64
 MAX_LABELS = 32
+MAX_GOOD_CLIENTS = 8
 MAX_AWAITED_ROUTES = 3
 MIN_AWAITED_SHARE = 0.05
 """A route with a smaller share of an outage's failures does not have to show the recovery itself."""
@@ -391,13 +392,17 @@ class LogMonitor:
     def _count(self, now_ms: int, request: Request, destination: _Destination) -> None:
         name, route, upstream, series, cell = destination
         status, duration_ms = request.status, request.duration_ms
-        is_served, client = status < ABANDONED, self._clients.claimed_client_of(request)
+        is_served = status < ABANDONED
         cell.requests += 1
         is_held = (
             is_served and duration_ms > MIN_SLOW_MS and is_long_poll(request.target, duration_ms)
         )
         is_timed = duration_ms >= 0 and status != SWITCHING_PROTOCOLS and not is_held
         is_long = is_timed and duration_ms > MIN_SLOW_MS and duration_ms > series.slow_limit_ms
+        # Only the first few clients of successful requests are kept, and resolving one is slow.
+        kept = cell.latency.good_clients if is_timed else cell.errors.good_clients
+        is_needed = is_long or not is_served or len(kept) < MAX_GOOD_CLIENTS
+        client = self._clients.claimed_client_of(request) if is_needed else 0
         self.samples.add(now_ms, request, name, upstream, is_slow=is_long)
         if is_timed:
             cell.durations_ms.append(duration_ms)
@@ -558,7 +563,7 @@ def _end_with_route(test: CusumTest, route: str) -> None:
 
 def _note_good(outcomes: Outcomes, client: int) -> None:
     outcomes.good += 1
-    if len(outcomes.good_clients) < 8:
+    if len(outcomes.good_clients) < MAX_GOOD_CLIENTS:
         outcomes.good_clients.add(client)
 
 

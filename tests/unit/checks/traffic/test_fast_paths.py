@@ -89,13 +89,12 @@ def _name(rng: random.Random) -> str:
     return "".join(rng.choices("abcdefgh", k=2))
 
 
-@pytest.mark.parametrize("count", [300, 3 * load.MAX_OPEN_SOURCES])
-def test_sources_are_counted_as_if_each_request_was_added_alone(count: int) -> None:
+@pytest.mark.parametrize("count", [60, 3 * load.MAX_OPEN_SOURCES])
+def test_the_busiest_sources_are_counted_as_if_each_request_was_added_alone(count: int) -> None:
     rng = random.Random(count)
     expected, site = load._Bin(NOW_MS, Tally(), {}), SiteLoad()
     requests = [_random_request(rng, number) for number in range(count) if number % 9]
-    # Requests that are alike are added together, so the repeated ones are adjacent.
-    requests[:0] = [_random_request(rng, 0)] * 3
+    requests += [_random_request(rng, 0), *[Request("GET", "/", 200, "late and busy")] * 3]
     for it in requests:
         part = Tally(1, *load._outcome(it), max(0, it.duration_ms))
         part.is_forwarded, part.upstream = it.forwarded_for not in ("", "-"), it.upstream
@@ -103,12 +102,14 @@ def test_sources_are_counted_as_if_each_request_was_added_alone(count: int) -> N
         for source in ((CLIENT, it.client), (USER_AGENT, it.agent), (ROUTE, it.method)):
             if source[1] in ("", "-") or is_own_probe(it.agent):
                 continue
-            if source not in expected.sources and len(expected.sources) >= load.MAX_OPEN_SOURCES:
-                expected.trim(load.MAX_OPEN_SOURCES // 8)
             part.variants = {it.agent if source[0] == CLIENT else it.client}
             expected.sources.setdefault(source, Tally()).add(part)
     site.add(NOW_MS, [(it, it.client, it.method) for it in requests])
-    assert list(site._bins) == [expected]
+    (found,) = site._bins
+    assert found.total == expected.total
+    assert found.sources == {it: expected.sources[it] for it in found.sources}
+    assert all(expected.count(it) == 1 for it in expected.sources.keys() - found.sources.keys())
+    assert (found.sources == expected.sources) == (count == 60)
 
 
 @pytest.mark.parametrize("seed", range(3))
