@@ -8,7 +8,7 @@ directories are searched, because the code may run as root.
 
 import posixpath
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from enum import StrEnum
 from functools import cache, cached_property
 from importlib import import_module
@@ -50,6 +50,8 @@ class Integration(NamedTuple):
     """The ports that are registered for its own protocol."""
     pools: str = ""
     """For a connection pooler, the integration whose protocol it speaks."""
+    foreign_options: tuple[str, ...] = ()
+    """Options with which only another program of the same name runs as a server."""
 
 
 @cache
@@ -65,6 +67,13 @@ def integration_of(program: str, role: Role | None = None) -> str | None:
         if role in (None, it.role) and it.programs and re.fullmatch(it.programs, name):
             return key
     return None
+
+
+def is_namesake(program: str, arguments: Callable[[], Iterable[str]]) -> bool:
+    """Check whether a process only has the name of an integration's program, as BusyBox's ``httpd`` has."""
+    key = integration_of(program)
+    options = integrations()[key].foreign_options if key else ()
+    return bool(options) and any(it.startswith(options) for it in arguments())
 
 
 def integrations_with(*modules: str) -> list[str]:

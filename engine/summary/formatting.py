@@ -350,6 +350,8 @@ def _with_sites(account: IncidentSummary, text: str) -> str:
         text = text[0].lower() + text[1:]
     if len(names) == 1 and text.startswith(names[0]):
         return text
+    if text.removesuffix(" is down") in names and set(names) <= set(down_site_names(account)):
+        return f"{name_sites(names)} are down"
     return f"{name_sites(names)}: {text}"
 
 

@@ -64,6 +64,7 @@ AFTER_MS = 15_000
 TREND_LEAD_MS = 120_000
 MAX_LEAD_MS = 120_000
 """Maximum time by which a failed probe may precede an incident that has only times of receipt."""
+_MAX_QUIET_START_MS = 2 * 3_600_000
 MAX_FRAMES = 20_000
 """Maximum number of states in one replay. Consecutive states share their unchanged rows."""
 MS = 1_000_000
@@ -258,8 +259,17 @@ class IncidentHistory:
                 if row.status not in NOISE
                 for period in self._outages(row, beside.get(row.key, NO_EXTRA_DETAILS))
             ]
-        period = (self.began_ms, now_ms)
+        period = (self._first_start_ms(), now_ms)
         return reliability(rows, outages, period, days, zone_at(now_ms), is_probed=is_probed)
+
+    def _first_start_ms(self) -> int:
+        """Return when the instance was created. A quiet swarm writes its first entry up to an hour later."""
+        began_ms = self.began_ms
+        try:
+            created_ms = DataPaths(self._fold.path.parent.parent).genesis.stat().st_mtime_ns // MS
+        except OSError:
+            return began_ms
+        return created_ms if 0 <= began_ms - created_ms <= _MAX_QUIET_START_MS else began_ms
 
     def _outages(self, row: PastIncident, beside: OffLedgerDetails) -> Sequence[FailurePeriod]:
         """Return the periods of an incident in which user requests failed, by probes or access logs."""

@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from engine.checks.datastores.connections import CONNECTIONS
 from engine.checks.model import CheckReport
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.installation import COMMAND
@@ -45,11 +46,12 @@ def gap_rows(
     """Return the gaps in monitoring by id, most important first. The demo has no ``settings``."""
     has_started = settings is not None and window.watched_ms(state.at_ms) >= STARTUP_MS
     is_probed = any(it.health is not Health.UNKNOWN for it in state.sites.values())
+    reports = list(reports)
     gaps = [
         *(_probe_gap(settings) if settings is not None and not is_probed else ()),
         *_silent_sources(state),
         *_unavailable_checks(reports),
-        *(_service_gaps(state, settings, window) if settings is not None and has_started else ()),
+        *(_service_gaps(state, settings, window, reports) if settings and has_started else ()),
         *_unseen_changes(window),
         *_unparsed_logs(state),
     ]
@@ -93,7 +95,10 @@ def _unavailable_checks(reports: Iterable[CheckReport]) -> Iterator[GapRow]:
 
 
 def _service_gaps(
-    state: ScreenState, settings: ConfiguredMonitoring, window: SlidingWindow
+    state: ScreenState,
+    settings: ConfiguredMonitoring,
+    window: SlidingWindow,
+    reports: Iterable[CheckReport],
 ) -> Iterator[GapRow]:
     # A node's services have their settings on that node, and a cloud's collector reports its own gaps.
     own = [
@@ -108,6 +113,11 @@ def _service_gaps(
     }
     # A worker has no port to probe, and its own row says whether its progress is checked.
     probed |= {it.service for it in state.work.values() if it.kind == WorkKind.WORKER}
+    # The checks of a data store log in to it, which tests more than a health check would.
+    statuses = (it for report in reports for it in report.collectors)
+    probed |= {
+        it.service for it in statuses if CONNECTIONS.id in it.checks and it.ran_ms and not it.error
+    }
     yield from _grouped(
         "status",
         [it for it in own if it.name not in settings.resources],

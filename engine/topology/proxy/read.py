@@ -8,7 +8,7 @@ from threading import Lock
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.core.integrations import Role, integration_of
+from engine.core.integrations import Role, integration_of, is_namesake
 from engine.host.files import read_bytes, read_link
 from engine.host.processes import proc_path
 from engine.host.readings import current_host
@@ -35,6 +35,8 @@ def config_of_processes(pids: Iterable[int]) -> ProxyConfig:
                 unsupported = program if integration_of(program, Role.PROXY) else unsupported
                 continue
             words = _text(process / "cmdline").split("\0")
+            if is_namesake(program, words.copy):
+                continue
             variables = (it.partition("=") for it in _text(process / "environ").split("\0"))
             directory = read_link(str(process / "cwd"))
             jail = Path(read_link(str(process / "root")))

@@ -1,6 +1,8 @@
 """What was not read is never listed as checked."""
 
 import os
+import shutil
+import subprocess
 from functools import partial
 
 import pytest
@@ -18,6 +20,7 @@ from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.coverage import unlogged_sites
 from engine.checks.traffic.formats import parse_common
 from engine.checks.traffic.read.files import AccessLogFiles, file_at
+from engine.checks.traffic.read.processes import web_server_of
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.unmatched_settings import SettingsCollector
 from engine.core.clock import SystemClock
@@ -120,6 +123,16 @@ def test_the_configuration_of_a_proxy_in_a_chroot_is_read(tmp_path, values):
         wait_until(lambda: observed(values["PORT"], "a", "/"))
         [host] = config_of_processes([server.pid]).hosts
     assert str(host.locations[0].upstreams[0]) == values["FIRST"]
+
+
+@pytest.mark.parametrize(("options", "server"), [("-f -p 80", ""), ("-f /none.conf", "httpd")])
+def test_the_httpd_of_busybox_is_not_apache(tmp_path, options, server):
+    (program := tmp_path / "httpd").symlink_to(shutil.which("sh"))
+    argv = [program, "-c", "echo; read line", *options.split()]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        assert web_server_of([process.pid]) == server
+        assert bool(config_of_processes([process.pid]).problems) == bool(server)
 
 
 def test_a_site_without_a_log_is_a_gap(tmp_path):

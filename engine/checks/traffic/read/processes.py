@@ -4,12 +4,13 @@ import errno
 import os
 import stat
 from contextlib import suppress
+from functools import partial
 from typing import NamedTuple
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.traffic.conventions import TRAFFIC
 from engine.checks.traffic.upstreams import Listener
-from engine.core.integrations import integration_of
+from engine.core.integrations import integration_of, is_namesake
 from engine.core.procfs.tcp import TcpState
 from engine.host import files, kernel, processes
 from engine.host.procfs import read_tcp_sockets
@@ -44,6 +45,8 @@ def web_server_of(pids: list[int]) -> str:
     for pid in pids:
         name = processes.name_of(pid)
         if (key := integration_of(name)) and TRAFFIC.of(key):
+            if is_namesake(name, partial(processes.arguments_of, pid)):
+                continue
             # The kernel cuts a long name, such as a whole path.
             return key if len(name) >= _MAX_NAME_CHARS else name.rpartition("/")[2]
     return ""

@@ -1,10 +1,14 @@
 """The brief of an incident that five simulated agents work on, and of a recorded one."""
 
+import os
 import re
+import shutil
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from engine.core.paths import DataPaths
 from engine.core.types import (
     AutomationFrozen,
     DrainReplica,
@@ -14,6 +18,7 @@ from engine.core.types import (
     ObjectRef,
     StopQuery,
 )
+from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.listing import row_of
 from engine.incidents.replay import read_recording
 from engine.incidents.views import Projection
@@ -106,6 +111,18 @@ def test_an_old_recording_answers_as_of_the_replayed_time(tmp_path, monkeypatch)
     assert "no log lines" in answer(LogQuery("payments"), during).empty_reason
     with pytest.raises(QueryFailed, match="no change log"):
         answer(ChangesQuery(), during)
+
+
+@pytest.mark.parametrize(("quiet_s", "counted_s"), [(600, 600), (86_400, 0), (-600, 0)])
+def test_availability_counts_the_quiet_time_before_the_first_entry(tmp_path, quiet_s, counted_s):
+    paths = DataPaths(tmp_path)
+    shutil.copytree(LEDGER.parent, paths.engine_ledger.parent)
+    with closing(IncidentHistory(paths.engine_ledger, tmp_path / "cache")) as history:
+        first_ms = history.began_ms
+        paths.genesis.touch()
+        os.utime(paths.genesis, ns=(0, (first_ms - 1_000 * quiet_s) * 1_000_000))
+        since_ms = history.overview(30, first_ms + 3_600_000).recorded_since_ms
+    assert round((first_ms - since_ms) / 60_000) == counted_s / 60
 
 
 def test_the_list_marks_a_false_alarm_and_an_incident_that_only_records_an_action():

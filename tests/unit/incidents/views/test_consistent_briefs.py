@@ -129,6 +129,25 @@ def test_a_suspected_category_does_not_replace_the_finding_in_the_headline() -> 
     assert short_headline(summary) == text
 
 
+def test_a_headline_does_not_repeat_a_site_that_is_down() -> None:
+    sites = ("a.example.org", "b.example.org")
+    finding = ShownFinding(
+        "f1", "site.down", FindingObject("site", sites[0]), f"{sites[0]} is down"
+    )
+    summary = IncidentSummary(
+        incident="shop/web#1",
+        status=IncidentStatus.OPEN,
+        subject="web",
+        is_over=False,
+        findings=(
+            finding,
+            ShownFinding("f2", "site.down", FindingObject("site", sites[1]), f"{sites[1]} is down"),
+        ),
+    )
+
+    assert short_headline(summary) == "a.example.org and b.example.org are down"
+
+
 def test_the_undo_of_a_release_names_the_service_and_no_path() -> None:
     site = DeployedSite()
     release = site.deploy(breaks_one_page)

@@ -4,6 +4,7 @@ import sqlite3
 from datetime import UTC
 from random import Random
 
+import pytest
 from msgspec.structs import replace
 
 from engine.checks.model import (
@@ -132,6 +133,17 @@ def test_each_gap_names_its_remedy_and_many_services_share_one():
     assert gaps["health"].summary == "No health check tests proxy, web, worker and 3 more"
     assert (gaps["log db"].service, '"db"' in gaps["log db"].remedy) == ("db", True)
     assert not any(it.startswith("status") for it in gaps)
+
+
+@pytest.mark.parametrize(("error", "is_gap"), [("", False), ("login refused", True)])
+def test_a_store_that_is_queried_needs_no_health_check(error, is_gap):
+    window, names = SlidingWindow(FLEET, awaits_all=False), {it.name for it in FLEET.service}
+    checks = ("datastore.connections",)
+    status = CollectorStatus(name="PostgreSQL", checks=checks, service="db", ran_ms=T, error=error)
+    report = CheckReport(at_ms=T, collectors=(status,))
+    window.add(ChecksObservation(T, report))
+    settings = ConfiguredMonitoring(True, names, names - {"db"}, names)
+    assert ("health db" in gap_rows(ScreenState(T + 60_000), settings, window, [report])) is is_gap
 
 
 def test_a_followed_log_has_each_line_once_and_counts_the_lost_ones():
