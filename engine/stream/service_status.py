@@ -168,9 +168,19 @@ def _with_worker_status(state: ScreenState) -> ScreenState:
             services[row.name] = replace(row, health=Health.WARN, note=note)
             detail = "; ".join(filter(None, (note, worker.detail)))
             work[key] = replace(worker, health=Health.WARN, detail=detail)
+        elif queue := _failing_queue(state, row.name):
+            services[row.name] = replace(
+                row, health=Health.WARN, note=f"its queue {queue} is failing"
+            )
         elif not row.note:
             services[row.name] = replace(row, note=PROGRESS_UNKNOWN)
     return _with_services(replace(state, work=state.work | work) if work else state, services)
+
+
+def _failing_queue(state: ScreenState, service: str) -> str:
+    """Return the name of a failing queue that only ``service`` consumes, or an empty string."""
+    queues = (it for it in state.work.values() if it.consumers == (service,))
+    return next((it.name for it in queues if it.health is Health.BROKEN), "")
 
 
 def _failing_dependency(state: ScreenState, name: str) -> ServiceRow | None:

@@ -16,7 +16,7 @@ MAX_LINES_PER_FRAME = 32
 """Maximum number of lines that belong to one frame, because some programs indent all output."""
 MAX_STACK = 8_192
 """Maximum number of characters kept of a stack trace that arrives in one record."""
-_HEAD = "Traceback (most recent call last):"
+PYTHON_TRACEBACK_HEAD = "Traceback (most recent call last):"
 _NAMED = re.compile(r"[A-Za-z_][\w.<>]{0,200}(?:: |:?$)")
 """A class name, optionally followed by a message."""
 _LEADS_ON = re.compile(r":(?: \[[^\[\]]{0,80}\]){0,4}$")
@@ -62,7 +62,7 @@ class Stack:
             self.end()  # A multi-line record contains its whole trace.
         if "\n" in line:
             return StackLineKind.NONE
-        if line.endswith(_HEAD):
+        if line.endswith(PYTHON_TRACEBACK_HEAD):
             self._below = 0
             self._is_open = self._ends_with_thrown = True
             return StackLineKind.HEAD

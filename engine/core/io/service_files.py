@@ -78,9 +78,16 @@ def _resolve(pins: ExitStack, path: Path, chosen_by: int | None) -> int:
         choosers.append((_ANY_USER, len(directories)))
     for uid, at in choosers:
         if uid not in (*roots, status.st_uid) and not _can_read(uid, directories[at:], status):
-            user = "every user" if uid == _ANY_USER else f"user {uid}"
+            user = "every user" if uid == _ANY_USER else f"user {_user_name(uid)}"
             raise OSError(errno.EINVAL, f"{user} controls its path; let {user} read the file")
     return current
+
+
+def _user_name(uid: int) -> str:
+    try:
+        return pwd.getpwuid(uid).pw_name
+    except KeyError:
+        return str(uid)
 
 
 def _can_read(uid: int, directories: Sequence[os.stat_result], file: os.stat_result) -> bool:

@@ -55,6 +55,7 @@ from engine.summary.model import IncidentSummary, PrecedingChange
 from engine.summary.names import command_name, label, labelled_plan
 from engine.summary.requested_plans import proposal_origin
 from engine.summary.walks import all_hops, walk_command
+from engine.telemetry.stacks import PYTHON_TRACEBACK_HEAD
 
 MAX_EVIDENCE = 8
 MAX_EVIDENCE_CHARS = 240
@@ -253,7 +254,8 @@ def _evidence(summary: IncidentSummary, context: BriefContext) -> Iterator[str]:
     blamed = summary.what_changed.blamed if summary.what_changed is not None else ()
     for change in (it for it in blamed[:1] if it.verdict_text):
         yield f"Change {change.short_id}: {' '.join(change.verdict_text.splitlines()[:2])}"
-    if line := context.log_line or (best.line if best is not None else ""):
+    line = context.log_line or (best.line if best is not None else "")
+    if line and line != PYTHON_TRACEBACK_HEAD:
         yield f"Log: “{line}”"
     if best is not None and best.check:
         yield f"{best.name} {best.check}"

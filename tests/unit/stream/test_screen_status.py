@@ -127,6 +127,17 @@ def test_both_rows_of_an_unchecked_worker_are_degraded_while_its_dependency_fail
     assert state.services["rq"].health is state.work["rq"].health is Health.WARN
 
 
+def test_the_only_consumer_of_a_failing_queue_is_not_healthy() -> None:
+    work = {
+        "rq": WorkRow("rq", "worker", Health.UNKNOWN, service="rq"),
+        "labels": WorkRow("labels", "queue", Health.BROKEN, consumers=("rq",)),
+    }
+    state = with_service_status(replace(CALM, services={"rq": replace(DB, name="rq")}, work=work))
+    row = state.services["rq"]
+    assert (row.health, row.note) == (Health.WARN, "its queue labels is failing")
+    assert with_service_status(state) == state
+
+
 def test_unmeasured_traffic_is_not_zero():
     assert service_traffic(CALM, DB) == (None, None, None)
     assert service_traffic(replace(CALM, links={"users>db": PROBE}), DB).errors == 1
