@@ -313,7 +313,8 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         if trouble.stage is not NotificationStage.ASKS:
             return
         before = case.open.get(trouble.key)
-        is_new = before is not None and before.stage is not NotificationStage.ASKS
+        # A later incident may already await approval when it is first seen, as after a power loss.
+        is_new = case.times > 0 if before is None else before.stage is not NotificationStage.ASKS
         # The person who approved the last plan assumes that it worked and will not check again.
         was_in_vain = before is not None and trouble.approved > case.approved
         is_back = (

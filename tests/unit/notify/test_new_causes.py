@@ -228,3 +228,18 @@ async def test_a_refined_cause_does_not_page_again_for_the_same_approval(
         assert bool(more(it, before)) == pages
         await it.play(5, replace(refined, stage=NotificationStage.MENDING))
         assert "no network" in it.office.slack.replies[-1]["text"]
+
+
+async def test_a_repeat_that_already_awaits_approval_when_first_seen_pages(tmp_path: Path) -> None:
+    """The notifier misses an incident's first stage if its host is down while the agents work."""
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
+        await it.play(5, incident(1, "a hang", NotificationStage.ASKS))
+        await it.play(70, incident(1, "a hang", NotificationStage.MENDING))
+        await it.play(5)
+        before = rung(it)
+        await it.play(5, incident(2, "a hang", NotificationStage.ASKS))
+        assert more(it, before)
+
+        before = rung(it)
+        await it.play(100, incident(2, "a hang", NotificationStage.ASKS))
+        assert more(it, before) == set()
