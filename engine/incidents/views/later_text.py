@@ -337,7 +337,7 @@ def _short_id_of(record: ChangeObserved | ChangeDeclared) -> str:
 
 def _sources_in_words(sources: tuple[SymptomSource, ...]) -> str:
     names = {SourceKind.PROMISE: "probe", SourceKind.HEALTH: "health check"}
-    texts = (f"{names.get(it.kind, it.kind)} of {it.service}" for it in sources)
+    texts = (" of ".join(filter(None, (names.get(it.kind, it.kind), it.service))) for it in sources)
     return ", ".join(dict.fromkeys(texts))
 
 
