@@ -228,7 +228,8 @@ async def proxy_warning(
     differs = bool(theirs) and all(
         it.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND) for it in theirs
     )
-    if not page.answer.is_file and not differs:
+    # A page that changes with each request differs from every other, but is not the proxy's own.
+    if not page.answer.is_file and not (differs and await is_stable(session, page, proxy)):
         return ""
     what = (
         "looks like a static file"

@@ -1,5 +1,6 @@
 """Discovery finds the page that visitors get: behind redirects, over TLS, at any local address."""
 
+import itertools
 import os
 import socket
 import subprocess
@@ -107,6 +108,18 @@ async def test_a_page_that_the_proxy_serves_by_itself_gets_a_warning(
         found = await _probe_for(_service("nginx", front), _service("app", behind))
 
     assert ("may not reach the application" in found.warning) is is_warned
+
+
+async def test_a_page_that_changes_with_each_request_gets_no_warning() -> None:
+    numbers = itertools.count()
+
+    async def queued(_request: web.Request) -> web.Response:
+        return web.Response(text=f"queued {'ab' * next(numbers)}", content_type="text/html")
+
+    async with site(queued) as front, site(queued) as behind:
+        found = await _probe_for(_service("nginx", front), _service("app", behind))
+
+    assert not found.warning
 
 
 async def _single_page_application(request: web.Request) -> web.Response:
