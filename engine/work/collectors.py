@@ -262,10 +262,12 @@ class WorkerCollector(Collector):
         if memory.overdue(now_ms, 0.5) and (target := context.service(name)):
             mapped = (it.callee for it in context.system_map.connections if it.caller == name)
             target = replace(target, calls=(*target.calls, *mapped))
+            queues = [it.state for it in self._report.work if name in it.consumers]
             situation = read_situation(target, context.services)._replace(
                 partner=self._partner(target, memories, context),
                 excuse=self._excuse(target),
-                has_queue=any(name in it.consumers for it in self._report.work),
+                has_queue=bool(queues),
+                is_queue_unknown=Availability.UNKNOWN in queues,
             )
         return judge_worker(name, memory, situation, now_ms, once=context.once)
 

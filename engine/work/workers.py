@@ -62,6 +62,8 @@ class WorkerSituation(NamedTuple):
     """Whether the checks of its queues show if work is waiting."""
     waits_for_store: bool = False
     partner: Partner | None = None
+    is_queue_unknown: bool = False
+    """Whether the state of one of its queues is unknown, so that its silence may not be idleness."""
 
 
 class WorkerMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -172,9 +174,8 @@ def judge_worker(
     memory = replace(memory, pause_ms=late.last_ms * is_harmless)
     quiet = duration(now_ms - late.last_ms)
     if situation.has_queue or _is_usual(memory, late, now_ms):
-        return WorkerVerdict(
-            memory, replace(health, state=Availability.UP, detail=f"quiet for {quiet}")
-        )
+        state = Availability.UNKNOWN if situation.is_queue_unknown else Availability.UP
+        return WorkerVerdict(memory, replace(health, state=state, detail=f"quiet for {quiet}"))
     health = replace(health, detail=f"quiet for {quiet}; it may have nothing to do")
     is_resuming = now_ms - memory.blocked_ms < MIN_SILENCE_MS
     if is_resuming or not late.is_steady:

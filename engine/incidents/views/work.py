@@ -1,10 +1,10 @@
 """Builds the UI rows of workers, queues and scheduled jobs. No I/O."""
 
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 
 from engine.checks.model import CheckReport
 from engine.stream.state import Health, WorkRow
-from engine.topology.health import Availability
+from engine.topology.health import Availability, WorkHealth, WorkKind
 
 _HEALTH = {Availability.UP: Health.OK, Availability.DOWN: Health.BROKEN}
 
@@ -19,7 +19,7 @@ def work_rows(reports: Mapping[str, CheckReport], current: Container[str]) -> It
                 kind=it.kind.value,
                 health=_HEALTH.get(it.state, Health.UNKNOWN) if is_current else Health.UNKNOWN,
                 detail=it.detail if is_current else "the check results are stale",
-                succeeded_ms=it.succeeded_ms,
+                succeeded_ms=_last_success_ms(it, report.work),
                 backlog=it.backlog if is_current else None,
                 next_ms=it.next_ms if is_current else 0,
                 schedule=it.schedule,
@@ -28,3 +28,20 @@ def work_rows(reports: Mapping[str, CheckReport], current: Container[str]) -> It
                 is_packaged=it.is_packaged,
                 node=node,
             )
+
+
+def _last_success_ms(work: WorkHealth, others: Iterable[WorkHealth]) -> int:
+    """Return when ``work`` last succeeded.
+
+    A job that fails leaves its queue too, so a queue whose workers all fail takes their time.
+    """
+    if not work.consumers:
+        return work.succeeded_ms
+    failing = {
+        it.service: it.succeeded_ms
+        for it in others
+        if it.kind is WorkKind.WORKER and it.state is Availability.DOWN
+    }
+    if not failing.keys() >= set(work.consumers):
+        return work.succeeded_ms
+    return min(work.succeeded_ms, max(failing[it] for it in work.consumers))

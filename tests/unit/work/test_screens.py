@@ -44,3 +44,16 @@ def test_a_name_stays_text_in_the_page():
 
 def test_stale_results_are_unknown():
     assert {(it.health, it.backlog) for it in state(()).work.values()} == {(Health.UNKNOWN, None)}
+
+
+@pytest.mark.parametrize(("other", "age_ms"), [(Availability.DOWN, 120_000), (Availability.UP, 0)])
+def test_jobs_that_leave_a_queue_are_no_success_while_all_its_workers_fail(other, age_ms):
+    work = (
+        WorkHealth("mail", WorkKind.QUEUE, succeeded_ms=NOW, consumers=("a", "b")),
+        WorkHealth(
+            "a", WorkKind.WORKER, Availability.DOWN, service="a", succeeded_ms=NOW - 180_000
+        ),
+        WorkHealth("b", WorkKind.WORKER, other, service="b", succeeded_ms=NOW - 120_000),
+    )
+    queue, *_ = work_rows({"": CheckReport(at_ms=NOW, work=work)}, ("",))
+    assert NOW - queue.succeeded_ms == age_ms

@@ -57,6 +57,15 @@ def test_waiting_for_work_or_for_a_known_problem_pages_nobody(situation):
     assert CRITICAL not in Worker().spend(600, wait=API, **situation)
 
 
+@pytest.mark.parametrize(
+    ("is_unknown", "state"), [(False, Availability.UP), (True, Availability.UNKNOWN)]
+)
+def test_a_quiet_worker_is_healthy_only_while_its_queue_is_known(is_unknown, state):
+    worker = Worker()
+    assert worker.spend(120, has_queue=True, is_queue_unknown=is_unknown) == set()
+    assert worker.health.state is state
+
+
 def test_errors_instead_of_results_are_a_stall_although_other_lines_go_on():
     worker = Worker()
     worker.spend(300, kinds=[1, 2])
