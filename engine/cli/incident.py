@@ -260,7 +260,8 @@ def default_data_dir() -> Path:
     ledgers = [*state.glob("*/engine/ledger.sqlite"), *state.glob("drills/*/ledger.sqlite")]
     if not ledgers:
         raise CommandError(
-            f"no instance was found. Select one with --data-dir, or start the demo: {COMMAND} demo"
+            "no instance was found for this user. Use sudo if root started it, select one with "
+            f"--data-dir, or start the demo: {COMMAND} demo"
         )
     newest = max(ledgers, key=lambda path: path.stat().st_mtime)
     folder = newest.parent.parent if newest.parent.name == "engine" else newest.parent

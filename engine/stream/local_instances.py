@@ -31,6 +31,12 @@ START_HINT = f"yours with {COMMAND} serve engine --config FILE, or the demo with
 """Hint for error messages: the commands that start an engine for your own fleet or for the demo."""
 
 
+def _searched_scope() -> str:
+    if os.geteuid() == 0:
+        return "on this machine"
+    return "for this user (to reach one that root started, use sudo)"
+
+
 class RegisteredInstance(msgspec.Struct, frozen=True):
     """A registered instance: its data directory and the ID of the process that owns it."""
 
@@ -148,7 +154,9 @@ class EngineLocator(msgspec.Struct, frozen=True):
             return DataPaths(self.root, self.apart)
         runs = live_instances(self.registry)
         if not runs:
-            raise EngineUnavailable(f"no instance is running on this machine; start {START_HINT}")
+            raise EngineUnavailable(
+                f"no instance is running {_searched_scope()}; start {START_HINT}"
+            )
         return runs[0].paths
 
     def target(self) -> ConnectionTarget:
