@@ -2,6 +2,7 @@
 
 import asyncio
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -155,8 +156,11 @@ def pod_for(folder: Path) -> tuple[list[str], list[str], list[str]]:
     return here[0], here[1], here[2]
 
 
-async def ends_with(*command: str) -> int:
-    running = await asyncio.create_subprocess_exec(*command, stderr=asyncio.subprocess.DEVNULL)
+async def ends_with(program: str, *arguments: str) -> int:
+    assert program == "python", "the image has this program, but the test's machine may lack it"
+    running = await asyncio.create_subprocess_exec(
+        sys.executable, *arguments, stderr=asyncio.subprocess.DEVNULL
+    )
     return await running.wait()
 
 
