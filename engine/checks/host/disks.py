@@ -1,5 +1,6 @@
 """The checks of filesystems: space, inodes and read-only mounts. No I/O."""
 
+import posixpath
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
@@ -286,7 +287,7 @@ def with_files(
     if spool and spool.size_bytes > max(2 * grown, finding.limit // 240):
         lead = _growing(spool)
         # A file that was written at once shows no growth, but may be what has filled the disk.
-        if finding.check == FULL.id and by_size[0].size_bytes > 10 * spool.size_bytes:
+        if finding.check == FULL.id and _outweighs(by_size[0], spool):
             lead = f"Largest file: {_file(by_size[0])}. {lead}"
     details = tuple(map(_file, shown[:MAX_FILES]))
     return replace(finding, summary=f"{finding.summary} {lead}.", details=details)
@@ -309,6 +310,13 @@ def with_deleted_log(finding: CheckFinding, held_bytes: Mapping[str, int]) -> Ch
     return replace(
         finding, check=DELETED_LOG.id, service=service, affected=(), next_command="lsof -nP +L1"
     )
+
+
+def _outweighs(file: FileUsage, new: NewFiles) -> bool:
+    """Return whether the file is far larger than the new files, or may be most of them."""
+    if posixpath.dirname(file.path) == new.directory:
+        return 2 * file.size_bytes > new.size_bytes
+    return file.size_bytes > 10 * new.size_bytes
 
 
 def _growing(new: NewFiles) -> str:

@@ -162,6 +162,14 @@ def test_a_few_new_files_do_not_hide_the_dump_that_has_filled_the_disk():
     assert "Growing fastest: /var/db/base" in summary
 
 
+def test_a_dump_is_named_if_it_is_most_of_the_new_files_of_its_directory():
+    full = replace(filling("/var/db", 80), check=FULL.id, limit=560 << 20)
+    new = [NewFiles("/var/db", 7, 550 << 20)]
+    dump, segment = FileUsage("/var/db/all.sql", 430 << 20), FileUsage("/var/db/log.1", 80 << 20)
+    assert "Largest file: /var/db/all.sql" in with_files(full, [dump, segment], new).summary
+    assert "Largest file" not in with_files(full, [segment], new).summary
+
+
 def test_only_a_large_deleted_log_blames_its_service():
     found = filling("/var/log", 80)
     assert with_deleted_log(found, {"web": 1_000}) == found
