@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -27,10 +28,12 @@ from engine.config.discovery.table import table_lines
 from engine.config.discovery.undo import with_undo
 from engine.config.host_services import host_service
 from engine.core.types import ChangeKind
+from engine.host.processes import arguments_of, process_tree
 from engine.integrations.pm2.binding import Pm2
 from engine.integrations.systemd.binding import Systemd
 from engine.platforms.discovered import DiscoveredService
 from engine.server.changes.host_observers import host_observers
+from tests.unit.checks.datastores.servers import until
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The observer reads /proc.")
 
@@ -276,6 +279,29 @@ def test_a_checkout_names_its_commits_and_packing_is_no_change(machine: Machine)
     part = machine.read()["app"]
     assert (part.author, part.has_migration) == ("Ada", True)
     assert part.details.endswith("Ada: Add prices\nadded: migrations/2.sql")
+
+
+@pytest.mark.parametrize(("command", "is_loaded"), [("sleep 600", True), ("tail -f job", False)])
+def test_a_shell_loop_keeps_old_code_only_while_a_command_runs(machine, command, is_loaded):
+    def commit():
+        identity = ("-c", "user.name=Ada", "-c", "user.email=ada@example.test")
+        words = ("git", *identity, "commit", "--allow-empty", "-qm", "Release")
+        subprocess.run(words, cwd=machine.root / "app", check=True)
+
+    machine.write("app/job", "")
+    subprocess.run(("git", "init", "-q"), cwd=machine.root / "app", check=True)
+    commit()
+    machine.unit("WorkingDirectory=ROOT/app", "ExecStart=/bin/sh -c loop")
+    machine.start("app", "sh", "-c", f"while {command}; do :; done")
+    _, child = until(lambda: (it := list(process_tree(machine.process.pid)))[1:] and it)
+    try:
+        until(lambda: arguments_of(child) == command.split())
+        machine.read()
+        time.sleep(0.05)  # Start times and file times have steps of 10 ms.
+        commit()
+        assert machine.read()["app"].is_loaded is is_loaded
+    finally:
+        os.kill(child, signal.SIGKILL)
 
 
 def test_a_replaced_executable_and_copied_code_are_seen_but_not_restored(machine: Machine) -> None:

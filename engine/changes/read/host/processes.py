@@ -1,6 +1,8 @@
 """Reads the commands, directories and start times of a service's processes from ``/proc``."""
 
 import os
+import posixpath
+import re
 from collections.abc import Iterator, Sequence
 
 import msgspec
@@ -18,6 +20,7 @@ CLOCK_STEP_MS = 20
 """The kernel records start times and file times in steps of up to 10 ms each."""
 MIN_CHILD_AGE_MS = 2_000
 """A wrapper's child that is younger may be a command that ends at once."""
+_SHELL = re.compile(r"(?:ba|da|k|z|a)?sh")
 
 
 class Process(msgspec.Struct, frozen=True, kw_only=True):
@@ -111,12 +114,22 @@ def has_loaded(pids: Sequence[int], loading: Loading, changed_ms: int, path: str
         return True
     if loading is Loading.MAIN_PROCESS:
         return False
+    if loading is Loading.UNKNOWN and _is_sleeping_loop(pids[0]):
+        return True
     if loading is not Loading.ACCESS:
         starts = filter(None, map(started_ms, list(process_tree(pids[0], MAX_WRAPPERS))[1:]))
         are_new = [it >= since_ms for it in starts]
         if any(are_new) and (loading is not Loading.ALL_WORKERS or all(are_new)):
             return True
     return loading in (Loading.ACCESS, Loading.UNKNOWN) and bool(path) and _may_have_been_read(path)
+
+
+def _is_sleeping_loop(pid: int) -> bool:
+    """Check whether a shell only waits for its next command, which will read all files afresh."""
+    family = filter(None, map(read_process, process_tree(pid, MAX_WRAPPERS)))
+    names = [posixpath.basename(it.words[0]) for it in family if it.words]
+    others = (it for it in names if it != "sleep")
+    return "sleep" in names[1:] and all(map(_SHELL.fullmatch, others))
 
 
 def _may_have_been_read(path: str) -> bool:
