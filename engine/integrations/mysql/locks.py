@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.checks.datastores.sessions import Session
+from engine.checks.datastores.sessions import LockKind, Session
 
 _WRITES = {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO"}
 _ALTERS = {"SHARED_UPGRADABLE", "SHARED_NO_WRITE"}
@@ -80,3 +80,25 @@ def with_held_locks(session: Session, held: Sequence[MetadataLock]) -> Session:
         has_backup_locks=stops_writes or "SHARED_READ_ONLY" in modes,
         is_read_only=session.is_read_only and not has_schema_lock,
     )
+
+
+def with_earlier_holders(
+    sessions: Sequence[Session], earlier: Sequence[Session], elapsed_ms: int
+) -> list[Session]:
+    """Keep the holder of a table lock from a reading ``elapsed_ms`` ago, if neither side has moved on.
+
+    A hidden holder is inferred from being the only other session, which any new connection ends.
+    """
+    # The server counts in whole seconds.
+    unchanged = {it.id for it in sessions if it.state_ms >= elapsed_ms + 1_000}
+    known = {
+        it.object: it.blocked_by
+        for it in earlier
+        if it.waits_for is LockKind.TABLE and unchanged.issuperset((it.id, *it.blocked_by))
+    }
+    return [
+        msgspec.structs.replace(it, blocked_by=known.get(it.object, ()))
+        if it.waits_for is LockKind.TABLE and not it.blocked_by
+        else it
+        for it in sessions
+    ]

@@ -32,7 +32,12 @@ from engine.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session, i
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals, verb_of
 from engine.checks.model import CheckedObject, CollectorStatus
-from engine.integrations.mysql.locks import MetadataLock, metadata_blockers, with_held_locks
+from engine.integrations.mysql.locks import (
+    MetadataLock,
+    metadata_blockers,
+    with_earlier_holders,
+    with_held_locks,
+)
 from engine.integrations.mysql.rds import rds_signal_statement
 from engine.integrations.mysql.read import signals as mysql_signals
 from engine.integrations.mysql.read.connection import MysqlConnection, Row
@@ -167,6 +172,9 @@ class MysqlCollector(SqlCollector[MysqlConnection]):
         is_scarce = 2 * status["threads_connected"] >= server["max_connections"]
         started_ms = (server["now"] - status["uptime"]) * 1000
         sessions = read_sessions(connection, started_ms, with_locks=is_scarce)
+        if self._last is not None:
+            then, _, earlier = self._last
+            sessions = with_earlier_holders(sessions, earlier, max(0, context.now_ms - then.now_ms))
         limited = {it.user for it in sessions if server["user_limit"] > 0}
         account = "@".join(f"'{it}'" for it in server["account"].rsplit("@", 1))
         grant = (

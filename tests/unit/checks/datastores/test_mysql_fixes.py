@@ -1,5 +1,6 @@
 """The database fixes against a real MariaDB or MySQL server, if one is on PATH."""
 
+import time
 from contextlib import suppress
 
 import pymysql
@@ -88,6 +89,22 @@ def test_a_hidden_holder_is_not_guessed(server, fixer):
     server.client()
     block(server, ["LOCK TABLES posts WRITE"], "SELECT * FROM posts")
     assert (fixer.critical(BLOCKED)[0].session is not None) == server.shows_locks
+
+
+def test_a_known_holder_is_ended_although_another_client_has_connected(server, fixer):
+    holder = block(server, ["LOCK TABLES posts WRITE"], "SELECT * FROM posts")
+    time.sleep(4)  # A wait must be older than the previous reading, in whole seconds.
+    server.admin.close()
+    try:
+        _, session = fixer.critical(BLOCKED, lambda it: it.session)
+    finally:
+        server.admin.connect()
+    bystander = server.client()
+
+    fixer.perform(StopQuery("db", session, end_session=True, has_writes=True))
+
+    assert not is_connected(server, holder)
+    assert is_connected(server, bystander)
 
 
 def test_only_unused_connections_are_closed(server, fixer):
