@@ -33,7 +33,7 @@ from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.resumable import ResumableHandler
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.reader import ServiceStateReader
-from engine.remediation.restore.activation import activate, is_reload_enough
+from engine.remediation.restore.activation import activate, is_reload_enough, needs_activation
 from engine.remediation.restore.checkouts import CheckoutRestore
 from engine.remediation.restore.differences import is_same, parts_to_restore, unrestored_names
 from engine.remediation.restore.files import (
@@ -111,8 +111,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         delegated = self._delegated(changes)
         for restorer, own in delegated:
             steps += await restorer.dry_run(action.service, own)
-        if not delegated:
-            parts = [it.part for it in changes]
+        parts = [it.part for it in changes]
+        if not delegated and needs_activation(status, parts):
             is_reload = is_reload_enough(self._bindings[action.service], status, parts)
             steps.append(f"{'reload' if is_reload else 'restart'} {action.service}")
         return tuple(steps)

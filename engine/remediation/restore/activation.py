@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from engine.changes.observer import Part
+from engine.changes.read.host.processes import is_sleeping_loop
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.types import ChangeKind, InstanceId, RestartService
 from engine.host.identity import is_root
@@ -18,10 +19,18 @@ def is_reload_enough(binding: LocalBinding, status: ServiceStatus, parts: Sequen
     return reloadable and status.alive and binding.may_reload(is_root=is_root())
 
 
+def needs_activation(status: ServiceStatus, parts: Sequence[Part]) -> bool:
+    """Check whether a service may still hold the replaced state, which a sleeping loop does not."""
+    is_code = bool(parts) and all("checkout" in it.restore for it in parts)
+    return not (is_code and status.alive and status.process and is_sleeping_loop(status.process))
+
+
 async def activate(
     binding: LocalBinding, status: ServiceStatus, parts: Sequence[Part], context: ActionContext
 ) -> str:
     """Reload or restart a service. Return the reason for a failure, or an empty string."""
+    if not needs_activation(status, parts):
+        return ""
     restart = RestartService(status.name, status.generation or InstanceId(0, 0, ""))
     # A variables file is read at each start, so it needs no daemon-reload, which only root may run.
     has_definition = any(it.kind is ChangeKind.UNIT for it in parts)

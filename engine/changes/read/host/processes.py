@@ -114,7 +114,7 @@ def has_loaded(pids: Sequence[int], loading: Loading, changed_ms: int, path: str
         return True
     if loading is Loading.MAIN_PROCESS:
         return False
-    if loading is Loading.UNKNOWN and _is_sleeping_loop(pids[0]):
+    if loading is Loading.UNKNOWN and is_sleeping_loop(pids[0]):
         return True
     if loading is not Loading.ACCESS:
         starts = filter(None, map(started_ms, list(process_tree(pids[0], MAX_WRAPPERS))[1:]))
@@ -124,12 +124,16 @@ def has_loaded(pids: Sequence[int], loading: Loading, changed_ms: int, path: str
     return loading in (Loading.ACCESS, Loading.UNKNOWN) and bool(path) and _may_have_been_read(path)
 
 
-def _is_sleeping_loop(pid: int) -> bool:
-    """Check whether a shell only waits for its next command, which will read all files afresh."""
+def is_sleeping_loop(pid: int) -> bool:
+    """Check whether ``sh -c`` only waits for its next command, which will read all files afresh.
+
+    A shell that runs a script keeps the script's old text, so it does not count.
+    """
     family = filter(None, map(read_process, process_tree(pid, MAX_WRAPPERS)))
-    names = [posixpath.basename(it.words[0]) for it in family if it.words]
-    others = (it for it in names if it != "sleep")
-    return "sleep" in names[1:] and all(map(_SHELL.fullmatch, others))
+    commands = [(posixpath.basename(it.words[0]), *it.words[1:2]) for it in family if it.words]
+    others = [it for it in commands if it[0] != "sleep"]
+    is_inline = all(_SHELL.fullmatch(it[0]) and it[1:] == ("-c",) for it in others)
+    return is_inline and 0 < len(others) < len(commands)
 
 
 def _may_have_been_read(path: str) -> bool:

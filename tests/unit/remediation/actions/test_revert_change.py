@@ -15,6 +15,7 @@ from engine.changes.read.files import FileReader
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import ChangeKind, Digest, OutcomeKind, RevertChange, ServiceName
+from engine.host.processes import process_tree
 from engine.integrations.supervisord.binding import Supervisord
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
@@ -23,6 +24,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.restore import journal
 from engine.server.actuator.executors import RoutingExecutor
 from engine.server.nodes.partitioned import SerializedExecutor
+from tests.unit.checks.datastores.servers import until
 from tests.unit.remediation.restore.trees import commit
 
 APP = ServiceName("app")
@@ -118,12 +120,12 @@ def release(content, **restore):
 
 
 @pytest.fixture
-async def site(tmp_path_factory):
+async def site(tmp_path_factory, request):
     folder = tmp_path_factory.mktemp("undo")
     found = Site(folder)
     found.deploy("r1")
     found.conf.write_text("good\n")
-    (folder / "app.ini").write_text(PROGRAM.format(folder, "one"))
+    (folder / "app.ini").write_text(getattr(request, "param", PROGRAM).format(folder, "one"))
     (folder / "main.ini").write_text(MAIN.format(folder))
     process = await asyncio.create_subprocess_exec(
         *(
@@ -141,7 +143,7 @@ async def site(tmp_path_factory):
         await found.starts(1)
         bindings = {APP: Supervisord(str(folder / "s.sock"), APP)}
         with closing(ExecutorStore(folder / "store.sqlite")) as store:
-            reader = ServiceStateReader(bindings, store, SystemClock())
+            reader = found.reader = ServiceStateReader(bindings, store, SystemClock())
             handler = RevertChangeHandler(found, bindings, reader, folder / "replaced")
             found.executor = GuardedExecutor({RevertChange: handler}, reader, store)
             yield found
@@ -323,6 +325,34 @@ async def test_a_checkout_is_reset_without_losing_uncommitted_edits(site, edited
     assert report.outcome is OutcomeKind(outcome), report.reason
     assert (repo / edited).read_text() == "work in progress"
     assert await site.current(APP) == states[0 if outcome == "done" else 1]
+
+
+LOOP = PROGRAM.replace("exec sleep 600", "while sleep 600; do :; done") + "stopasgroup = true\n"
+
+
+@pytest.mark.parametrize(
+    ("site", "is_restarted"),
+    [(LOOP, False), (LOOP.replace("sleep 600", "tail -f /dev/null"), True)],
+    indirect=["site"],
+    ids=["sleeping", "working"],
+)
+async def test_the_undo_of_a_checkout_restarts_a_loop_only_while_it_works(site, is_restarted):
+    (site.folder / "repo").mkdir()
+    site.git("init", "-q")
+    states = []
+    for version in ("1", "2"):
+        (site.folder / "repo/code").write_text(version)
+        site.git("add", ".")
+        site.git("commit", "-qm", version)
+        states.append(await site.current(APP))
+    before = await site.reader.look(APP)
+    await asyncio.to_thread(until, lambda: list(process_tree(before.process))[1:])
+
+    report = await site.perform(await site.undo_to(states[0]))
+
+    assert report.outcome is OutcomeKind.DONE, report.reason
+    assert await site.current(APP) == states[0]
+    assert ((await site.reader.look(APP)).process != before.process) is is_restarted
 
 
 class Killed(BaseException):
