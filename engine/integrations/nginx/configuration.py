@@ -16,6 +16,7 @@ from engine.topology.proxy.directives import ConfigSource, Directive, require_de
 from engine.topology.proxy.model import (
     AccessLog,
     Binding,
+    Location,
     ProxyConfig,
     VirtualHost,
     binding_of,
@@ -99,11 +100,20 @@ def _hosts(root: Directive, http: Directive, source: ConfigSource) -> Iterator[V
                 for path, *options in _logs(server, "access_log", access_logs)
                 if path != "off"
             ),
-            locations=locations(server, groups, directory, error_pages, access),
+            locations=tuple(
+                _below(source.directory, it)
+                for it in locations(server, groups, directory, error_pages, access)
+            ),
             error_logs=_files(source.directory, _logs(server, "error_log", error_logs)),
             certificates=_files(posixpath.dirname(source.main_files[0]), served),
         )
         yield with_names(host, names)
+
+
+def _below(prefix: str, location: Location) -> Location:
+    """Resolve a relative ``root`` or ``alias`` against the prefix of nginx, if that is known."""
+    directory = location.directory and posixpath.join(prefix, location.directory)
+    return replace(location, directory=directory)
 
 
 def _logs(server: Directive, name: str, inherited: list[list[str]]) -> list[list[str]]:

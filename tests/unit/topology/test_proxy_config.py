@@ -44,6 +44,25 @@ def test_nginx_servers_inherit_logs_and_links_stay_in_the_container(tmp_path):
     assert (found.files, found.problems) == ((f"/{MAIN}", "/etc/nginx/enabled/a"), ())
 
 
+def test_a_relative_nginx_root_starts_at_the_prefix(tmp_path):
+    (tmp_path / "srv/site").mkdir(parents=True)
+    (tmp_path / "srv/site/n.conf").write_text(
+        """http { server { listen 80; root www;
+            location ~ [.]php$ { fastcgi_pass 127.0.0.1:9000; }
+            location /files/ { alias /data/; }
+            location /api/ { proxy_pass http://127.0.0.1:8000; }
+        } }"""
+    )
+    words = ["nginx", "-p", "/srv/site", "-c", "n.conf"]
+    [host] = read_config("nginx", words, "/", {}, tmp_path).hosts
+    assert {it.path: it.directory for it in host.locations} == {
+        "/": "/srv/site/www",
+        "~ [.]php$": "/srv/site/www",
+        "/files/": "/data/",
+        "/api/": "",
+    }
+
+
 def test_apache_hosts_have_variables_conditions_and_continued_lines(tmp_path):
     site = """<IfModule ssl_module>
         <VirtualHost _default_:443>
