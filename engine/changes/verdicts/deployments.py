@@ -78,6 +78,8 @@ class Deployment(msgspec.Struct):
     is_superseded: bool = False
     last: ChangeReadings | None = None
     """The readings that were last reported."""
+    worked_before_restart: bool = False
+    """Whether the changes served requests well before a restart discarded their readings."""
 
     @property
     def has_release(self) -> bool:
@@ -257,6 +259,7 @@ class ServiceMeter(msgspec.Struct):
             if loaded_ms - newest.loaded_ms > FINE_BIN_MS // 2:
                 newest.restarts = newest.first_run_ms = 0
                 _settle(newest, now_ms)
+                newest.worked_before_restart = False
             newest.loaded_ms = max(newest.loaded_ms, loaded_ms)
             return
         made_ms = record.at_ms if 0 <= loaded_ms - record.at_ms < OWN_RESTART_MS else loaded_ms
@@ -319,7 +322,7 @@ def _joins(member: Member, loaded_ms: int, deployment: Deployment) -> bool:
         return False
     gap_ms = loaded_ms - deployment.loaded_ms
     is_migration = ChangeKind.SCHEMA in (member.kind, deployment.members[-1].kind)
-    is_open = is_migration or not deployment.has_served
+    is_open = is_migration or not (deployment.has_served or deployment.worked_before_restart)
     return gap_ms <= TOGETHER_MS or (
         is_open and loaded_ms - deployment.started_ms <= MAX_DEPLOYMENT_MS
     )
@@ -338,6 +341,9 @@ def _note_exit(deployment: Deployment, first_seen_ms: int, now_ms: int) -> None:
 
 def _settle(deployment: Deployment, now_ms: int) -> None:
     """Discard the readings so far, because the deployment's own restart was still under way."""
+    recent = deployment.traffic.after.get(WHOLE, ())[-2:]
+    if recent and deployment.has_served and all(it.requests and not it.failed for it in recent):
+        deployment.worked_before_restart = True
     deployment.settled_ms = now_ms
     deployment.traffic.after = {}
     deployment.memory = MemorySeries()

@@ -771,3 +771,14 @@ def test_successes_in_the_log_do_not_excuse_a_wrong_page_behind_a_cache(named, c
     verdicts = {it.verdict for it in site.submitted if isinstance(it, ChangeJudged)}
     assert (ChangeVerdict.UNHEALTHY in verdicts) is is_blamed
     assert all(it.plan.approval_reasons for it in site.submitted if isinstance(it, PlanProposed))
+
+
+@pytest.mark.parametrize("later_s", [30, 57])
+def test_a_restart_with_new_settings_is_judged_apart_from_code_that_has_worked(later_s):
+    site = DeployedSite()
+    site.change()  # A script's new code loads without a restart.
+    site.run(later_s)
+    change = site.deploy(answers(500), kind=ChangeKind.UNIT)
+    site.execute()
+    assert blamed(site) == [change.id]
+    assert [it.restored for it in site.reverted] == [change.record.old]
