@@ -1,1 +1,1 @@
-"""Eight health checks of a deployed environment, each of which reports its evidence."""
+"""The health checks of a deployed environment, each of which reports its evidence."""

@@ -125,10 +125,10 @@ def deploy_cycle_figures(told: Callable[[str], None]) -> list[Figure]:
         Figure(
             "checks that are ok or control-plane-only",
             well + unproven,
-            "of 8",
-            8,
+            f"of {len(loop.deployed.findings)}",
+            len(loop.deployed.findings),
             "higher",
-            well + unproven == len(loop.deployed.findings) == 8,
+            well + unproven == len(loop.deployed.findings) > 0,
             {"ok": well, "control-plane-only": unproven},
         ),
     ]
