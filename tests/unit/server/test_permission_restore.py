@@ -24,7 +24,7 @@ from engine.consensus.cluster.action_catalogue import undo_of
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import ChangeInitiator, OutcomeKind, RevertChange, ServiceName
-from engine.host.users import NOBODY
+from engine.host.users import NOBODY, User
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
@@ -32,6 +32,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.telemetry.log_redaction import redact_configuration
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The observer reads /proc.")
+OTHER_USER = User(os.geteuid() + 1, os.getegid() + 1)
 
 
 def bound_socket(path):
@@ -41,7 +42,7 @@ def bound_socket(path):
 
 
 class Machine:
-    """An application with a socket and a log, behind a proxy. Both count as the user ``nobody``."""
+    """An application with a socket and a log, behind a proxy. Both count as another user."""
 
     def __init__(self, root, recorder, executor):
         self.run, self.log = root / "run", root / "log" / "app.log"
@@ -66,7 +67,7 @@ class Machine:
 @pytest.fixture
 async def machine(tmp_path_factory, monkeypatch):
     root, clock = tmp_path_factory.mktemp("paths").resolve(), SystemClock()
-    monkeypatch.setattr(permissions, "service_users", lambda _: {NOBODY})
+    monkeypatch.setattr(permissions, "service_users", lambda _: {OTHER_USER})
     monkeypatch.setattr(permissions, "SETTLE_MS", 0)
     for name in ("run", "log"):
         (root / name).mkdir()
