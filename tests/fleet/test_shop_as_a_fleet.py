@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from chaos.faults.fault import DeployRelease, HoldLock, KillService, LoadConfiguration
-from chaos.fleet.fault_requests import SetResponder
+from chaos.fleet.fault_requests import InjectFault, SetResponder
 from chaos.fleet.release_directories import release_link
 from chaos.fleet.supervisor_socket import starts_log
 from engine.changes.model import ChangeReport
@@ -109,7 +109,8 @@ async def test_a_release_is_the_only_change_and_is_reverted_through_its_link(
 
 async def test_a_rollback_through_the_supervisor_fails_no_request(shop, actuator):
     catalog = ServiceName("catalog")
-    await put_in(shop, DeployRelease("catalog", "1.0.1"))
+    await shop.door.say(InjectFault(os.urandom(8).hex(), DeployRelease("catalog", "1.0.1")))
+    assert shop.generation("catalog").release == "1.0.1"
     seconds = len(shop.load_log())
     await until(lambda: len(shop.load_log()) > seconds + 3, 60)
     await until(lambda: not any(it.bad for it in shop.load_log()[-3:]), 60)

@@ -31,7 +31,7 @@ def until(read, timeout_s=60):
     deadline = time.monotonic() + timeout_s
     while not (value := read()):
         assert time.monotonic() < deadline, "the condition did not occur"
-        time.sleep(0.05)
+        time.sleep(0.15)  # InnoDB renews its list of transactions only after 0.1 s without a read.
     return value
 
 
