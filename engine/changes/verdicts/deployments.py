@@ -79,7 +79,7 @@ class Deployment(msgspec.Struct):
     last: ChangeReadings | None = None
     """The readings that were last reported."""
     worked_before_restart: bool = False
-    """Whether the changes served requests well before a restart discarded their readings."""
+    """Whether requests succeeded with the changes until a restart discarded their readings."""
 
     @property
     def has_release(self) -> bool:
