@@ -8,7 +8,8 @@ from chaos.drill import tour
 from chaos.drill.active_marker import Narration, mark_drill_active, write_narration
 from chaos.drill.environment import DrillEnvironment
 from chaos.drill.experiments import ExperimentPlan
-from chaos.drill.measurement import RunRecord, aborted_run_record
+from chaos.drill.finished_drills import add_finished_drill
+from chaos.drill.measurement import RunRecord, aborted_run_record, finished_drill_of
 from chaos.drill.report import run_line
 from chaos.drill.run import RECOVERY_CAP_S, Drill, DrillFailed
 from engine.core.installation import COMMAND
@@ -94,6 +95,7 @@ class NarratedDrills:
                 self._narrate(announcement)
                 self.started += 1
             record = await (self._run_with_progress(drill) if shows_progress else drill.run())
+            add_finished_drill(self._running.paths, finished_drill_of(record))
             await drill.let_customers_return()
         finally:
             await drill.close()

@@ -16,7 +16,9 @@ import msgspec
 
 from chaos.drill.environment import DrillEnvironment
 from chaos.drill.experiments import ExperimentPlan, UnknownExperiment, plan_experiment
+from chaos.drill.finished_drills import add_finished_drill
 from chaos.drill.first_line import read_first_line
+from chaos.drill.measurement import finished_drill_of
 from chaos.drill.report import run_line
 from chaos.drill.run import Drill, DrillFailed
 from engine.core.paths import DataPaths
@@ -58,6 +60,7 @@ async def run_requested_drill(paths: DataPaths, plan: ExperimentPlan) -> tuple[s
                 await working
             return f"{plan.name}: {STOPPED}", True
         record = working.result()
+        add_finished_drill(paths, finished_drill_of(record))
         await drill.let_customers_return()
     except DrillFailed as error:
         return f"{plan.name}: could not run: {error}", False

@@ -1,5 +1,9 @@
-"""The results of the drills that have ended in one data directory, for UI clients."""
+"""The results of the drills that have ended in one data directory, for UI clients.
 
+A result names the fault, so ``lab drill`` stores none: its data directory must not reveal it.
+"""
+
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -15,7 +19,8 @@ MAX_FINISHED_DRILLS = 8
 def add_finished_drill(paths: DataPaths, drill: FinishedDrill) -> None:
     """Store the result of a drill. Only one drill runs at a time, so no other process writes."""
     drills = (*read_finished_drills(paths), drill)[-MAX_FINISHED_DRILLS:]
-    replace_file(_file(paths), msgspec.json.encode(drills), mode=PRIVATE)
+    with suppress(OSError):  # A full disk must not lose the result itself.
+        replace_file(_file(paths), msgspec.json.encode(drills), mode=PRIVATE)
 
 
 def read_finished_drills(paths: DataPaths) -> tuple[FinishedDrill, ...]:

@@ -21,10 +21,8 @@ from chaos.drill.byzantine_agent import PROVABLE_KINDS
 from chaos.drill.environment import DEFAULT_SWARM_SIZE, DrillEnvironment
 from chaos.drill.experiments import ExperimentPlan
 from chaos.drill.fault_client import FaultRunnerClient, FaultRunnerFailed
-from chaos.drill.finished_drills import add_finished_drill
 from chaos.drill.measurement import (
     RunRecord,
-    finished_drill_of,
     impact_ns,
     recovery_ns,
     seconds_since,
@@ -196,10 +194,7 @@ class Drill:
                 await self._aftermath
             found.ledger = archive.ledger
             found.verified = await archive.keep_ledger()
-        record = self._record(found)
-        with suppress(OSError):  # A full disk must not lose the result itself.
-            add_finished_drill(self._paths, finished_drill_of(record))
-        return record
+        return self._record(found)
 
     async def ready(self) -> None:
         """Wait until the fleet meets its SLO and the repair strategy under test is ready.

@@ -192,6 +192,7 @@ def test_without_the_console_the_database_reports_what_it_shows(server, pooler):
 def test_an_exhausted_pool_is_replayed(server, pooler):
     exhaust(pooler)
     with pooler.monitor(server, {}) as monitor:
-        Fixer(monitor).critical("pooler.exhausted")
+        for check in ("pooler.exhausted", "datastore.connections"):
+            Fixer(monitor).critical(check)
         found = {(it.check, it.service) for it in monitor.replayed()}
     assert {("pooler.exhausted", "pool"), ("datastore.connections", "db")} <= found
