@@ -33,6 +33,8 @@ class DelayedTraffic(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     counts_requests: bool = False
     periods: tuple[RequestPeriod, ...] = ()
     """The newest periods with requests, oldest first."""
+    with_targets: RequestPeriod | None = None
+    """A load balancer's newest period with the errors of its targets, which ``periods`` leave out."""
     is_recovering: bool = False
     """Whether the cause of its failure is no longer seen, and the metrics have yet to follow."""
     error: str = ""

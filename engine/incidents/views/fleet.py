@@ -114,7 +114,7 @@ def _with_delayed_traffic(row: ServiceRow, window: SlidingWindow, now_ms: int) -
     """Add what a cloud's metrics and walks show about a service."""
     traffic = window.checks.delayed[row.name]
     row = replace(row, counts_requests=row.counts_requests or traffic.counts_requests)
-    for it in traffic.periods[-1:]:
+    for it in (traffic.with_targets,) if traffic.with_targets else traffic.periods[-1:]:
         if now_ms - it.to_ms <= traffic.delay_ms and not row.rate:
             rate = round(1_000 * it.requests / (it.to_ms - it.from_ms), 1)
             row = replace(row, rate=rate, errors=round(it.failed / it.requests, 3))

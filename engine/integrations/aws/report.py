@@ -16,6 +16,7 @@ from engine.integrations.aws.diagnosis.own_causes import MAX_ROLLOUT_MS
 from engine.integrations.aws.diagnosis.traffic import (
     DELAY_MS,
     is_measured,
+    newest_with_targets,
     traffic_of,
 )
 from engine.integrations.aws.diagnosis.trail import Origin, Outcome, Trail
@@ -309,6 +310,7 @@ class SurveyReport:
                 is_recovering=bool(origins) and all(each and each.is_past for each in origins),
                 counts_requests=counts_requests,
                 periods=tuple(traffic_of(series, it, now_ms)[-MAX_PERIODS:]),
+                with_targets=newest_with_targets(series, it, now_ms),
                 gap="its requests are not measured" if lacks_metrics else unknown.get(key, ""),
             )
 

@@ -5,12 +5,15 @@ import json
 import pytest
 
 from engine.changes.undo_risks import undo_risks
+from engine.incidents.views.fleet import service_rows
 from engine.integrations.aws.budget import POLLING, BudgetedCalls
 from engine.integrations.aws.model import Key, Kind
 from engine.integrations.aws.parts import part_of
 from engine.integrations.aws.report import SurveyReport
 from engine.integrations.aws.resources.error_logs import error_in
 from engine.integrations.aws.survey import Surveyor
+from engine.telemetry.sliding_window import SlidingWindow
+from tests.cluster_harness import MANIFEST, PAYMENTS
 from tests.unit.aws.account import DB_HOST, ORDERS, REGION, THUMBS, arn
 
 
@@ -262,6 +265,18 @@ def test_monitoring_warns_when_it_loses_the_metrics(account):
     account.errors["cloudwatch:GetMetricData"] = "AccessDenied"
     (found,) = SurveyReport(account.survey(), {}).result().findings
     assert "denied cloudwatch:GetMetricData" in found.summary
+
+
+def test_the_row_of_a_load_balancer_counts_the_errors_of_its_targets(account):
+    account.fail(percent=40)
+    survey, window = account.survey(), SlidingWindow(MANIFEST)
+    (key,) = (it for it in survey.account.resources if it.kind is Kind.BALANCER)
+    (traffic,) = SurveyReport(survey, {key: PAYMENTS}).result().delayed
+    window.checks.delayed[PAYMENTS] = traffic
+
+    assert service_rows(window, survey.at_ms)[PAYMENTS].errors == 0.4
+    # A change of the load balancer is not blamed for them.
+    assert {it.failed for it in traffic.periods} == {0}
 
 
 def test_a_service_without_tasks_is_not_up_and_its_site_is_down_without_a_known_cause(account):

@@ -5,7 +5,7 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from engine.checks.delayed_traffic import RequestPeriod
-from engine.integrations.aws.model import Measure, Resource
+from engine.integrations.aws.model import Kind, Measure, Resource
 from engine.integrations.aws.resources.cloudwatch import PERIOD_MS, Series
 
 DELAY_MS = 420_000
@@ -84,6 +84,20 @@ def traffic_of(series: Series, resource: Resource, now_ms: int) -> list[RequestP
     if resource.is_paced:
         series = {**series, (resource.arn, Measure.THROTTLED): {}}
     return periods_of(series, resource.target_groups or (resource.arn,), now_ms)
+
+
+def newest_with_targets(series: Series, resource: Resource, now_ms: int) -> RequestPeriod | None:
+    """Return the newest minute of a load balancer as its clients saw it, or None for other resources."""
+    if resource.key.kind is not Kind.BALANCER:
+        return None
+    failed: dict[int, float] = {}
+    for group in {it.backend.arn for it in resource.entries}:
+        for at_ms, count in series.get((group, Measure.FAILED), {}).items():
+            failed[at_ms] = failed.get(at_ms, 0) + count
+    periods = periods_of(
+        {**series, (resource.arn, Measure.FAILED): failed}, (resource.arn,), now_ms
+    )
+    return periods[-1] if periods else None
 
 
 def is_measured(series: Series, resource: Resource) -> bool:
