@@ -147,7 +147,8 @@ def unavailable_check_rows(reports: Iterable[CheckReport]) -> dict[str, SourceRo
     for report in reports:
         for it in (it for it in report.collectors if it.error and not it.is_unsupported):
             name = f"{CHECK_SOURCE_PREFIX}{it.name}"
-            name += f" of {it.service}" if it.service and it.service not in name.split() else ""
+            is_named = it.service.lower() in name.lower().split()
+            name += f" of {it.service}" if it.service and not is_named else ""
             name += f" on {report.node}" if report.node else ""
             needs = f"; needs {it.permission}" if it.permission else ""
             why = f"cannot run: {it.error.rstrip('.')}{needs}"

@@ -281,3 +281,10 @@ def test_a_check_that_cannot_run_is_listed_with_its_permission() -> None:
 
     assert (row.name, row.health) == ("check postgres of db", Health.WARN)
     assert row.why == "cannot run: login refused; needs pg_monitor"
+
+
+def test_a_check_does_not_repeat_a_service_that_is_named_after_its_product():
+    status = CollectorStatus(name="Redis", checks=(), service="redis", error="login refused")
+    assert [*unavailable_check_rows([CheckReport(at_ms=1, collectors=(status,))])] == [
+        "check Redis"
+    ]
