@@ -113,6 +113,12 @@ def test_harm_to_the_swarm_has_a_row_of_its_own() -> None:
     assert "| swarm, kill-primary |" in text
 
 
+def test_an_alternative_that_never_recovers_is_not_reported_as_passed():
+    line = run_line(but(policy="off", recover_s=None, recovered=False))
+
+    assert line.startswith("• measured  kill-payments (off, seed 1)")
+
+
 def test_a_line_says_what_was_measured_and_why_it_failed() -> None:
     line = run_line(but(recover_s=None, recovered=False, failure="not recovered"))
 
