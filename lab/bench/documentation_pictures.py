@@ -44,7 +44,7 @@ class DocScreenshot(NamedTuple):
 
 def shots() -> Iterator[DocScreenshot]:
     """Yield every screenshot for the documentation."""
-    plain = read_recording(INCIDENTS / "kill-payments" / "ledger.sqlite")
+    plain = read_recording(INCIDENTS / "payments-crash" / "ledger.sqlite")
     liar = read_recording(INCIDENTS / "equivocating-primary" / "ledger.sqlite")
     yield from _screenshots_of(plain, _PLAIN)
     yield from _screenshots_of(liar, _BYZANTINE)
@@ -173,7 +173,7 @@ _BYZANTINE: dict[str, MomentFinder] = {
     "view-change": _view_changes,
     "quarantine": _after_event("opened", -0.6),
 }
-_PRESENTATION: dict[str, MomentFinder] = {"presentation": _after_event("closed", 0.6, last=True)}
+_PRESENTATION: dict[str, MomentFinder] = {"presentation": _after_event("closed", 0.9, last=True)}
 
 
 # --- larger swarms --------------------------------------------------------------------------------
@@ -249,7 +249,9 @@ def over_quiet_fleet(
         budget=min(f, n - quorum),
         ready=True,
     )
-    state = replace(quiet, agents=agents, swarm=swarm, incident=None, notices=(), timeline=())
+    state = replace(
+        quiet, agents=agents, swarm=swarm, incident=None, drill=None, notices=(), timeline=()
+    )
     first_ns = min(event.sent_ns for event in events) - NS // 10
     last_ns = max(event.received_ns for event in events) + 10 * NS
     return StreamRecording(
