@@ -26,11 +26,14 @@ HEADINGS = (
 
 def run_line(record: RunRecord) -> str:
     """Format the result of one drill run as one line."""
-    glyph, word = ("✓", "passed") if not record.failure else ("✖", "FAILED")
-    if record.policy != "swarm" and not record.failure:  # An alternative need not recover.
-        glyph, word = "•", "measured"
+    if record.failure:
+        outcome = "✖ FAILED"
+    elif record.policy == "swarm":
+        outcome = "✓ passed"
+    else:  # Other responders are only timed, and do not fail if the service stays down.
+        outcome = "• measured"
     swarm = f", agent fault {record.against_swarm}" if record.against_swarm else ""
-    parts = [f"{glyph} {word}  {record.experiment} ({record.policy}{swarm}, seed {record.seed})"]
+    parts = [f"{outcome}  {record.experiment} ({record.policy}{swarm}, seed {record.seed})"]
     parts.append(f"target {record.target or 'none'}")
     for name in ("impact", "detect", "diagnose", "decide", "act", "recover"):
         seconds = getattr(record, f"{name}_s")
