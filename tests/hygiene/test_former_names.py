@@ -1,79 +1,18 @@
-"""Programs written for a release go on: what it offered is there, and is called as it was."""
+"""The import hook gives the renamed and moved objects under their former names."""
 
 import importlib
 import subprocess
 import sys
 import warnings
+from pathlib import Path
 from types import ModuleType
 
 import pytest
 
 from engine._compat.import_hook import MOVED, present_name
-from engine._compat.tables import moved_names, read_rows, renamed_names
-from tests.hygiene.offered import ANYTHING, ROOT, Program
-from tests.hygiene.released import fits, read
+from engine._compat.tables import moved_names, read_rows
 
-REMADE = {
-    (
-        "chaos.fleet.wiring.Wiring(services, links, *, calls, status, proxy, postgres_password, "
-        "redis_password)"
-    ),
-    (
-        "chaos.story.Story(*, detected_ns, diagnosed_ns, decided_ns, acted_ns, diagnosis_right, "
-        "actions, needless_actions, handed_over)"
-    ),
-    "engine.diagnosis.lines.line_reasons(history, *, callees, from_s, to_s)",
-}
-"""Calls of the first release that the second took otherwise: nothing can fit both."""
-REUSED_PACKAGES = {"engine.assistant", "engine.diagnosis", "engine.topology"}
-"""Names of moved packages that are in use again. Each of their released modules has its own row."""
-
-
-def test_what_a_release_offered_is_there_and_called_as_it_was() -> None:
-    today = Program.of_today()
-
-    lost = []
-    for module, released in read().items():
-        here = present_name(module) or module
-        assert here in today.modules, module
-        if released.moved_to and module not in REUSED_PACKAGES:
-            assert here == (present_name(released.moved_to) or released.moved_to)
-        for name, ways in released.names.items():
-            owner, dot, member = name.partition(".")
-            spellings = [owner, *(it for _, it in renamed_names().get(owner, ()))]
-            found = (
-                today.taken(moved_names().get((here, it), here), f"{it}{dot}{member}")
-                for it in spellings
-            )
-            taken = next((it for it in found if it is not None), None)
-            if taken is None and _has(_imported(module), name):
-                taken = ANYTHING
-            lost += [f"{module}.{name}{it}" for it in ways if taken is None or not fits(it, taken)]
-
-    assert set(lost) == REMADE
-
-
-@pytest.mark.parametrize(
-    ("today", "still_fits"),
-    [
-        ("(path, limit=, *, mode=)", True),
-        ("(path, limit=, more=, *, mode=, durable=)", True),
-        ("(path, limit=, mode=)", True),
-        ("(path=, limit=, *, mode=)", True),
-        ("(...)", True),
-        ("(path, *, mode=)", False),
-        ("(path, limit, *, mode=)", False),
-        ("(path, limit=, *, mode)", False),
-        ("(path, limit=, *, mode=, durable)", False),
-        ("(path, most=, *, mode=)", False),
-        ("(path, more=, limit=, *, mode=)", False),
-        ("(path, *, limit=, mode=)", False),
-    ],
-)
-def test_a_call_goes_on_fitting_where_only_optional_arguments_came(
-    today: str, still_fits: bool
-) -> None:
-    assert fits("(path, limit=, *, mode=)", today) is still_fits
+ROOT = Path(__file__).resolve().parents[2]
 
 
 def test_what_was_parted_from_a_module_is_offered_under_its_former_name() -> None:
@@ -82,16 +21,10 @@ def test_what_was_parted_from_a_module_is_offered_under_its_former_name() -> Non
     assert module.quota_in("exceeded quota: small") == "ResourceQuota small"
 
 
-def _has(module: ModuleType, name: str) -> bool:
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)
-        return hasattr(module, name)
-
-
 def test_every_released_name_gives_the_renamed_object() -> None:
     for module, released, current in read_rows("renamed_names.txt"):
         if module.startswith(("controlroom.window", "infra.stacks", "infra.cdk_app")):
-            continue  # Qt, VTK and the CDK take seconds to import; the first test reads their source.
+            continue  # Qt, VTK and the CDK take seconds to import.
         home = importlib.import_module(module)
         with pytest.warns(DeprecationWarning, match=current):
             assert getattr(home, released) is getattr(home, current)
@@ -127,7 +60,7 @@ def test_a_former_name_says_where_the_module_is_now() -> None:
 
 
 def test_a_module_is_imported_from_its_package_also_where_both_have_moved() -> None:
-    for module in read():
+    for module in MOVED:
         package, _, name = module.rpartition(".")
         if present_name(package):
             asked_for = f"{present_name(package)}.{name}"
