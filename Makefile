@@ -51,7 +51,7 @@ CHECKS := check-format check-lint check-mypy check-basedpyright check-imports ch
 
 .DEFAULT_GOAL := run
 .DELETE_ON_ERROR:
-.PHONY: help run inspect connect scorecard window screenshots test test-rest test-full test-tier full-tools test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
+.PHONY: help run inspect connect scorecard window screenshots test test-rest test-full test-fresh test-tier full-tools test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
 
 help: ## Lists these targets.
 	@sed -n 's/^\([a-z-]*\):.* ## /\1|/p' Makefile | awk -F'|' '{ printf "  make %-19s %s\n", $$1, $$2 }'
@@ -89,6 +89,9 @@ test-full scorecard: export TEST_CLUSTER ?= $(abspath $(dir $(wildcard ../shared
 test-full: full-tools ## Runs every test except the soak tests. It needs root.
 	@code=0; $(MAKE) --no-print-directory --keep-going coverage test-tier || code=$$?; \
 	$(MAKE) --no-print-directory test-images || code=$$?; exit $$code
+
+test-fresh: ## Runs `make run` and `make test` on a minimal Debian, as a user and as root. It needs root and debootstrap.
+	@bash tests/fresh_machine.sh $(TARGETS)
 
 # Live tests (marker `fleet`) mostly wait for real processes, so the CPU-bound tests run beside them at idle priority.
 # Every part runs even if another fails, so that one run shows all failures.

@@ -1,6 +1,5 @@
 """A headless Chromium for tests of the web interface. Tests skip if the system has no Chromium."""
 
-import shutil
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from urllib.parse import urljoin
@@ -8,10 +7,10 @@ from urllib.parse import urljoin
 import pytest
 from playwright.async_api import Browser, Page, async_playwright
 
-CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
-needs_chromium = pytest.mark.skipif(
-    CHROMIUM is None, reason="Chromium is not installed; run: apt-get install chromium"
-)
+from tests.programs import installed
+
+CHROMIUM = "chromium|chromium-browser"
+needs_chromium = pytest.mark.programs(CHROMIUM)
 TIMEOUT_MS = 60_000
 
 
@@ -19,7 +18,7 @@ TIMEOUT_MS = 60_000
 async def open_browser(*arguments: str) -> AsyncGenerator[Browser]:
     """Run Chromium with the additional command-line ``arguments``."""
     async with async_playwright() as driver:
-        browser = await driver.chromium.launch(executable_path=CHROMIUM, args=arguments)
+        browser = await driver.chromium.launch(executable_path=installed(CHROMIUM), args=arguments)
         try:
             yield browser
         finally:

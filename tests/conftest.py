@@ -7,6 +7,8 @@ from ctypes.util import find_library
 import pytest
 from hypothesis import settings
 
+pytest_plugins = ["tests.programs"]
+
 # A wall-clock deadline would measure the machine's load and not the code.
 settings.register_profile("patient", deadline=None, derandomize=True)
 settings.load_profile("patient")

@@ -10,6 +10,10 @@ from engine.core.signing import Ed25519Signer
 from engine.stream.saved_engines import SavedEngines
 from infra.app import synthesise
 from infra.environments import AccountSettings, Environment, load_environment
+from infra.tools import use_bundled_node
+
+# Some tests import the CDK library themselves, which starts Node.js.
+use_bundled_node()
 
 SEED = b"s" * 32
 """Seed of the operator's key in these environments."""

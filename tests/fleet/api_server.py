@@ -3,7 +3,6 @@
 import json
 import os
 import secrets
-import shutil
 import socket
 import subprocess
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.cluster import Cluster
 from tests.fleet.commands import by_hand
+from tests.programs import installed
 
 PROGRAMS = ("kube-apiserver", "etcd", "kubectl")
 
@@ -37,7 +37,7 @@ def running_api_server(folder: Path) -> Iterator[Cluster]:
         "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}],
     }
     (folder / "config").write_text(json.dumps(config | {"current-context": "test"}))
-    (folder / "kubectl").symlink_to(str(shutil.which("kubectl")))
+    (folder / "kubectl").symlink_to(installed("kubectl"))
     store = f"http://127.0.0.1:{client}"
     commands = (
         (

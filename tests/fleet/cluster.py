@@ -6,7 +6,6 @@ It has an API server, controllers and a scheduler. The directory in ``TEST_CLUST
 
 import json
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -19,6 +18,7 @@ from typing import Any
 from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand
 from tests.processes import naming, read
+from tests.programs import MACHINE_PATH, installed
 from tests.until import Patience
 
 FOLDER = os.environ.get("TEST_CLUSTER", "")
@@ -117,9 +117,7 @@ class Cluster:
 
 def current(folder: Path) -> Cluster:
     """Return the cluster of the user's own ``kubectl`` configuration."""
-    found = shutil.which("kubectl")
-    assert found, "not installed: kubectl"
-    (folder / "kubectl").symlink_to(found)
+    (folder / "kubectl").symlink_to(installed("kubectl"))
     return Cluster(folder, Path(os.environ.get("KUBECONFIG", "~/.kube/config")).expanduser())
 
 
@@ -129,7 +127,9 @@ def running_cluster(folder: Path) -> Iterator[Cluster]:
     root = Path(os.environ.get("TEST_CLUSTER_ROOT", folder / "root"))
     if not (root / "bin" / "kubelet").exists():
         setup = [str(Path(FOLDER).resolve() / "setup.sh"), str(root)]
-        subprocess.run(setup, check=True, stdout=sys.stderr)
+        subprocess.run(
+            setup, check=True, stdout=sys.stderr, env=os.environ | {"PATH": MACHINE_PATH}
+        )
     with _started(folder, root) as cluster:
         yield cluster
 
@@ -145,7 +145,8 @@ def _started(folder: Path, root: Path) -> Iterator[Cluster]:
             stdin=subprocess.PIPE,
             stdout=said,
             stderr=said,
-            env=os.environ | {"ROOT": str(root), "TOLD": str(told), "IMAGES": images},
+            env=os.environ
+            | {"ROOT": str(root), "TOLD": str(told), "IMAGES": images, "PATH": MACHINE_PATH},
             preexec_fn=die_with_parent_hook(os.getpid()),
         )
         try:
@@ -154,8 +155,7 @@ def _started(folder: Path, root: Path) -> Iterator[Cluster]:
             )
             assert told.exists(), (folder / "said").read_text()
             init, config = told.read_text().split()
-            tool, real = folder / "kubectl", shutil.which("kubectl")
-            assert real, "not installed: kubectl"
+            tool, real = folder / "kubectl", installed("kubectl")
             tool.write_text(f'#!/bin/sh\nexec nsenter --target {init} --net {real} "$@"\n')
             tool.chmod(0o755)
             cluster = Cluster(folder, Path(config))

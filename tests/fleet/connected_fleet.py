@@ -5,7 +5,6 @@ in its arguments, and ``stock`` (Python) keeps an undeclared connection open.
 """
 
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -13,6 +12,7 @@ from pathlib import Path
 from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand, environment
 from tests.fleet.own_fleet import CONTROL, free_ports
+from tests.programs import NODE
 
 PASSWORD = "hunter2-Tr0ub4dor"
 SERVE = """
@@ -57,8 +57,6 @@ class ConnectedFleet:
         self._supervisord: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
-        node = shutil.which("node")
-        assert node is not None, "Node.js is not installed; run: apt-get install nodejs"
         programs = {
             "OrderService": (
                 f"{sys.executable} orders.py {self.orders}",
@@ -68,7 +66,7 @@ class ConnectedFleet:
                 ),
             ),
             "pricing": (
-                f"{node} pricing.js {self.pricing} --stock localhost:{self.stock} --key {PASSWORD}",
+                f"{NODE} pricing.js {self.pricing} --stock localhost:{self.stock} --key {PASSWORD}",
                 f'TOKEN="{PASSWORD}"',
             ),
             "stock": (f"{sys.executable} stock.py {self.stock} {self.orders}", f'A="{PASSWORD}"'),

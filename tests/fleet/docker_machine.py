@@ -2,14 +2,16 @@
 
 import os
 import re
-import shutil
 import subprocess
 import tarfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.fleet.namespaces import KINDS, first_process, what_is_missing
+import pytest
+
+from tests.fleet.namespaces import KINDS, first_process, needs_namespaces
+from tests.programs import installed
 from tests.until import wait_until
 
 DAEMON = ("dockerd", "containerd", "runc")
@@ -23,31 +25,34 @@ mkdir /sys/fs/cgroup/init
 echo $$ >/sys/fs/cgroup/init/cgroup.procs
 mount -t tmpfs tmpfs /run
 ip link set lo up
-dockerd --host "unix://$1/docker.sock" --data-root "$1/data" --exec-root /run/docker --pidfile /run/docker.pid \
+PATH=$TEST_MACHINE_PATH dockerd --host "unix://$1/docker.sock" --data-root "$1/data" --exec-root /run/docker --pidfile /run/docker.pid \
     --iptables=false --ip6tables=false --ip-masq=false $2 &
 wait
 """
 
 
-def docker_is_missing(*more: str) -> str:
-    """Return why no daemon can start here, or an empty string if one can."""
-    return what_is_missing("docker", *DAEMON, *more)
+def needs_docker(*programs: str) -> list[pytest.MarkDecorator]:
+    """Return the markers of a test that starts a daemon and ``programs``."""
+    return needs_namespaces("docker", "ip", "ldd", *DAEMON, *programs)
+
+
+def needs_compose(*programs: str) -> list[pytest.MarkDecorator]:
+    """Return the markers of a test that also uses Compose 2."""
+    tool = compose_tool()
+    has_compose = pytest.mark.skipif(not tool, reason="not installed: Docker Compose 2")
+    return [has_compose, *needs_docker(*tool[:1], *programs)]
 
 
 def compose_tool() -> tuple[str, ...]:
     """Return the Compose command of this machine, or an empty tuple if it is not installed."""
-    plugin = ("docker", "compose")
-    if not shutil.which("docker"):
-        return ()
-    if not subprocess.run((*plugin, "version"), capture_output=True, check=False).returncode:
-        return plugin
-    # Compose version 1 uses a different file format.
-    said = (
-        subprocess.run(("docker-compose", "version", "--short"), capture_output=True, check=False)
-        if shutil.which("docker-compose")
-        else None
-    )
-    return ("docker-compose",) if said is not None and not said.stdout.startswith(b"1.") else ()
+    for tool in (("docker", "compose"), ("docker-compose",)):
+        if program := installed(tool[0]):
+            argv = (program, *tool[1:], "version", "--short")
+            result = subprocess.run(argv, capture_output=True, check=False)
+            # Compose version 1 uses a different file format.
+            if not result.returncode and not result.stdout.startswith(b"1."):
+                return tool
+    return ()
 
 
 class DockerMachine:
@@ -85,8 +90,7 @@ class DockerMachine:
 def _with_libraries(*programs: str) -> set[Path]:
     found: set[Path] = set()
     for program in programs:
-        path = shutil.which(program)
-        assert path is not None
+        path = installed(program)
         said = subprocess.run(["ldd", path], capture_output=True, text=True, check=False).stdout
         found |= {Path(path), *map(Path, re.findall(r"(/\S+) \(0x", said))}
     return found

@@ -8,12 +8,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.fleet.namespaces import what_is_missing
-from tests.fleet.systemd_machine import SystemdMachine, systemd_machine
+from tests.fleet.systemd_machine import SystemdMachine, needs_systemd, systemd_machine
 from tests.until import wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
-MISSING = what_is_missing("systemctl", "journalctl", "useradd", "setpriv", "ss", "curl", "git")
+NEEDS = needs_systemd("useradd", "setpriv", "ss", "curl")
 PROGRAM = ("main.py", "assets", "chaos", "controlroom", "engine", "infra", "lab")
 HOME = "/srv/ops"
 """A home directory that other users cannot enter, like root's."""

@@ -10,22 +10,23 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
+
 from tests.until import wait_until
 
 CGROUPS = Path("/sys/fs/cgroup")
 KINDS = ("cgroup", "mount", "net", "uts", "ipc", "pid")
 
 
-def what_is_missing(*tools: str) -> str:
-    """Return why such a machine cannot be created here, or an empty string if it can."""
-    if os.geteuid():
-        return "needs root, for namespaces of its own"
-    missing = [tool for tool in ("unshare", "nsenter", *tools) if shutil.which(tool) is None]
-    if missing:
-        return f"not installed: {', '.join(missing)}"
-    if "overlay" not in Path("/proc/filesystems").read_text():
-        return "this kernel has no overlayfs"
-    return "" if _cgroup2() is not None else "no cgroup2 hierarchy is mounted"
+def needs_namespaces(*programs: str) -> list[pytest.MarkDecorator]:
+    """Return the markers of a test that creates such a machine and starts ``programs``."""
+    has_overlay = "overlay" in Path("/proc/filesystems").read_text()
+    return [
+        pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for namespaces of its own"),
+        pytest.mark.skipif(not has_overlay, reason="this kernel has no overlayfs"),
+        pytest.mark.skipif(_cgroup2() is None, reason="no cgroup2 hierarchy is mounted"),
+        pytest.mark.programs("unshare", "nsenter", "mount", "umount", *programs),
+    ]
 
 
 def _cgroup2() -> Path | None:
@@ -39,7 +40,7 @@ def first_process(
 ) -> Iterator[int]:
     """Run the Bash script ``boot`` as PID 1 in new namespaces of ``kinds``. Yield its host PID."""
     top = _cgroup2()
-    assert top is not None, "what_is_missing says so"
+    assert top is not None, "needs_namespaces skips without it"
     group = top / f"test-{os.getpid()}-{log.parent.name}"
     group.mkdir()
 

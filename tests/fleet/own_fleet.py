@@ -7,7 +7,6 @@ is JavaScript and sends no telemetry. None of them is adapted to the product.
 import asyncio
 import itertools
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -21,6 +20,7 @@ from engine.core.paths import DataPaths
 from engine.core.process.parent_watch import die_with_parent_hook
 from lab.evaluation.ground_truth import ReportedResult, read_lines
 from tests.fleet.commands import by_hand, command, environment
+from tests.programs import NODE
 
 AGENTS = 5
 CONTROL = (sys.executable, "-m", "supervisor.supervisorctl")
@@ -188,13 +188,11 @@ class OwnFleet:
         self._run("story", *command("console", "--plain", "--run-dir", str(self.paths.root)))
 
     def _configured(self) -> str:
-        node = shutil.which("node")
-        assert node is not None, "Node.js is not installed; run: apt-get install nodejs"
         told = f'DOORS="http://127.0.0.1:{self.doors}",TOKEN="{self.paths.door_token}"'
         programs = {
             "front": f"{sys.executable} front.py front {self.front} {self.pricing} {self.stock}",
             "pricing": f"{sys.executable} pricing.py pricing {self.pricing}",
-            "stock": f"{node} stock.js {self.stock}",
+            "stock": f"{NODE} stock.js {self.stock}",
         }
         written = [
             f"[unix_http_server]\nfile={self.socket}",

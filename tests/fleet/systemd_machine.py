@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.fleet.namespaces import first_process, tool_inside
+import pytest
+
+from tests.fleet.namespaces import first_process, needs_namespaces, tool_inside
 from tests.until import wait_until
 
 BOOT = r"""
@@ -38,6 +40,11 @@ umount -l /old
 exec env -i container=test PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     /lib/systemd/systemd --system --unit=test.target --show-status=no
 """
+
+
+def needs_systemd(*programs: str) -> list[pytest.MarkDecorator]:
+    """Return the markers of a test that boots such a machine and starts ``programs``."""
+    return needs_namespaces("systemctl", "journalctl", "pivot_root", "runuser", *programs)
 
 
 class SystemdMachine:

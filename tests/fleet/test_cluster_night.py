@@ -18,6 +18,7 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.night,
     pytest.mark.timeout(600),
+    pytest.mark.programs("kubectl", "nsenter"),
     pytest.mark.skipif(not clusters.FOLDER, reason="TEST_CLUSTER names no folder with a cluster"),
 ]
 WELL = container(readinessProbe=readiness())

@@ -11,17 +11,16 @@ from engine.integrations.docker.binding import Compose
 from tests.fleet.docker_machine import (
     DockerMachine,
     compose_tool,
-    docker_is_missing,
     docker_machine,
+    needs_compose,
 )
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 
-MISSING = docker_is_missing() or ("" if compose_tool() else "not installed: docker compose")
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.orchestrator,
     pytest.mark.timeout(120),
-    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+    *needs_compose(),
 ]
 PROJECT = """name: shop
 services:

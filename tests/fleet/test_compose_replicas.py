@@ -25,17 +25,16 @@ from engine.remediation.actuator.guarded_executor import GuardedExecutor, Handle
 from tests.fleet.docker_machine import (
     DockerMachine,
     compose_tool,
-    docker_is_missing,
     docker_machine,
+    needs_compose,
 )
 from tests.fleet.executor_harness import key, open_harness
 
-MISSING = docker_is_missing() or ("" if compose_tool() else "not installed: docker compose")
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.orchestrator,
     pytest.mark.timeout(180),
-    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+    *needs_compose(),
 ]
 PROJECT = """name: shop
 services:

@@ -7,17 +7,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.fleet.docker_machine import compose_tool, docker_is_missing, docker_machine
+from tests.fleet.docker_machine import docker_machine, needs_compose
 from tests.fleet.post_office.faults import FAULTS, QUIET_S, suffer_at_night
 from tests.fleet.post_office.under_compose import ComposedOffice
 
-MISSING = docker_is_missing("node") or ("" if compose_tool() else "not installed: Docker Compose 2")
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.night,
-    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+    *needs_compose("node"),
 ]
 
 

@@ -1,7 +1,6 @@
 """``inspect`` explains the faults of real Compose projects behind Traefik, nginx and Caddy, in images without a shell."""
 
 import json
-import shutil
 import subprocess
 import sys
 import tarfile
@@ -13,20 +12,18 @@ import yaml
 from tests.fleet.docker_machine import (
     _with_libraries,
     compose_tool,
-    docker_is_missing,
     docker_machine,
+    needs_compose,
 )
+from tests.programs import installed
 from tests.until import wait_until
 
 PROGRAMS = ("nginx", "traefik", "caddy", "true", "false")
-MISSING = docker_is_missing("curl", *PROGRAMS) or (
-    "" if compose_tool() else "Compose is not installed"
-)
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.orchestrator,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+    *needs_compose("curl", *PROGRAMS),
 ]
 MAIN = Path(__file__).parents[2] / "main.py"
 NGINX = """daemon off; pid /data/pid; error_log stderr; events {{}}
@@ -46,7 +43,7 @@ def machine(tmp_path_factory):
         (directory / "passwd").write_text("root:x:0:0::/tmp:\nweb:x:1234:1234:::\n")
         (empty := directory / "empty").mkdir()
         empty.chmod(0o777)
-        programs = {Path(shutil.which(it)) for it in PROGRAMS}
+        programs = {Path(installed(it)) for it in PROGRAMS}
         with tarfile.open(directory / "image.tar", "w", dereference=True) as image:
             for it in _with_libraries(*PROGRAMS):
                 image.add(it, f"/bin/{it.name}" if it in programs else str(it))

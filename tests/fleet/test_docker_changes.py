@@ -4,7 +4,6 @@ import asyncio
 import io
 import json
 import os
-import shutil
 import subprocess
 import tarfile
 import tempfile
@@ -34,17 +33,17 @@ from tests.cluster_harness import MANIFEST
 from tests.fleet.docker_machine import (
     DockerMachine,
     compose_tool,
-    docker_is_missing,
     docker_machine,
+    needs_compose,
 )
+from tests.programs import installed
 from tests.until import wait_until
 
-MISSING = docker_is_missing() or ("" if compose_tool() else "not installed: docker compose")
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.orchestrator,
     pytest.mark.timeout(180),
-    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+    *needs_compose(),
 ]
 PROJECT = """name: shop
 x-app: &app {image: "shop/web:${TAG}", env_file: app.env, stop_grace_period: 0s}
@@ -328,7 +327,7 @@ def intercept_docker(site: Site, monkeypatch: pytest.MonkeyPatch, cases: str) ->
     tool.parent.mkdir()
     tool.write_text(
         f'#!/bin/sh\n(cd {site.folder}; case "$*" in {cases};; esac) || exit\n'
-        f'exec {shutil.which("docker")} "$@"\n'
+        f'exec {installed("docker")} "$@"\n'
     )
     tool.chmod(0o755)
     monkeypatch.setenv("PATH", str(tool.parent), prepend=os.pathsep)

@@ -23,15 +23,14 @@ from engine.topology.proxy.containers import read_containers
 from engine.walk.container_services import with_records
 from engine.walk.model import WalkedService
 from tests.fleet import replayed_discovery
-from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
+from tests.fleet.docker_machine import DockerMachine, docker_machine, needs_docker
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 from tests.until import until
 
-MISSING = docker_is_missing()
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.timeout(90),
-    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+    *needs_docker(),
 ]
 IMAGE = "shop/web:1.0"
 NAMES = ("web", "stopped", "broken", "sidecar")

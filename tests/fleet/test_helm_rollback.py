@@ -3,7 +3,6 @@
 import asyncio
 import itertools
 import json
-import shutil
 import time
 from contextlib import closing
 
@@ -34,10 +33,7 @@ pytestmark = [
     pytest.mark.fleet,
     pytest.mark.slow,
     pytest.mark.timeout(300),
-    pytest.mark.skipif(
-        not all(map(shutil.which, (*PROGRAMS, "helm"))),
-        reason="needs kube-apiserver, etcd and Helm 4",
-    ),
+    pytest.mark.programs(*PROGRAMS, "helm"),
 ]
 NUMBERS = itertools.count()
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-import shutil
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -23,15 +22,6 @@ from engine.telemetry.records import AlertRecord, MetricKind, MetricPoint
 from tests.until import until
 
 pytestmark = pytest.mark.fleet
-
-INSTALL = "apt-get install --no-install-recommends prometheus prometheus-alertmanager"
-
-
-def _binary(name: str) -> str:
-    found = shutil.which(name)
-    if found is None:
-        pytest.skip(f"{name} is not installed; run: {INSTALL}")
-    return found
 
 
 def _free_port() -> int:
@@ -92,7 +82,7 @@ scrape_configs:
     )
     url = f"http://127.0.0.1:{port}"
     async with _running(
-        _binary("prometheus"),
+        "prometheus",
         f"--config.file={config}",
         f"--storage.tsdb.path={folder / 'tsdb'}",
         f"--web.listen-address=127.0.0.1:{port}",
@@ -117,7 +107,7 @@ receivers:
 """
     )
     async with _running(
-        _binary("prometheus-alertmanager"),
+        "prometheus-alertmanager",
         f"--config.file={config}",
         f"--storage.path={folder / 'alertmanager'}",
         f"--web.listen-address=127.0.0.1:{port}",
@@ -127,6 +117,7 @@ receivers:
         yield port
 
 
+@pytest.mark.programs("prometheus", "prometheus-alertmanager")
 async def test_a_real_prometheus_answers_and_a_real_alertmanager_pages(tmp_path: Path) -> None:
     registry = CollectorRegistry()
     gauge = Gauge("queue_length", "waiting", ["queue"], registry=registry)

@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import shutil
 import sys
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
@@ -119,7 +118,7 @@ async def test_an_assistant_queries_prometheus_and_learns_of_its_mistakes(
         assert "scrape_duration_seconds{}" in await text(client, "promql", query=names)
 
 
-@pytest.mark.skipif(not shutil.which("kubectl"), reason="not installed: kubectl")
+@pytest.mark.programs("kubectl")
 async def test_an_assistant_reads_kubernetes_without_configuration_values(
     paths: DataPaths, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

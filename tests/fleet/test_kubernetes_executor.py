@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -30,7 +29,7 @@ from tests.until import until
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.timeout(90),
-    pytest.mark.skipif(not shutil.which("kubectl"), reason="not installed: kubectl"),
+    pytest.mark.programs("kubectl"),
 ]
 ORDERS = Kubernetes("test", "shop", "orders")
 GROWING = Kubernetes("test", "shop", "orders", most_replicas=3)

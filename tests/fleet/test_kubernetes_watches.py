@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import shutil
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -41,7 +40,7 @@ from tests.until import until
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.timeout(120),
-    pytest.mark.skipif(not shutil.which("kubectl"), reason="not installed: kubectl"),
+    pytest.mark.programs("kubectl"),
 ]
 ORDERS = Kubernetes("test", "shop", "orders")
 

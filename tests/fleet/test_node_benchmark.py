@@ -1,7 +1,6 @@
 """Simulated nodes join a real swarm, and the engine accepts everything that they report."""
 
 import os
-import shutil
 
 import pytest
 
@@ -11,7 +10,7 @@ pytestmark = [
     pytest.mark.fleet,
     pytest.mark.timeout(600),
     pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root"),
-    pytest.mark.skipif(not shutil.which("nginx"), reason="nginx is not installed"),
+    pytest.mark.programs("nginx"),
 ]
 
 

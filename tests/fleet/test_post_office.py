@@ -4,7 +4,6 @@
 interrupted run is repeated. ``make test-full`` runs some of them in the soak test.
 """
 
-import shutil
 import time
 from collections.abc import Iterator
 
@@ -18,7 +17,6 @@ pytestmark = [
     pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.night,
-    pytest.mark.skipif(shutil.which("node") is None, reason="one service needs Node.js"),
 ]
 PASSED = "post-office/passed"
 """The pytest cache key for the names of the faults that have passed."""

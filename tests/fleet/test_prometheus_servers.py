@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import shutil
 import socket
 import subprocess
 import time
@@ -31,6 +30,7 @@ from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
 from engine.telemetry.samples import ChecksObservation
 from engine.telemetry.service_names import ServiceNames
 from tests.fleet import mixed_history as shop
+from tests.programs import require
 from tests.until import until
 
 pytestmark = pytest.mark.fleet
@@ -88,8 +88,7 @@ def prometheus_command(folder: Path, address: str) -> list[str]:
 @pytest.fixture(scope="module", params=["prometheus", "victoria-metrics"])
 def server(request, tmp_path_factory) -> Iterator[PrometheusConfig]:
     is_prometheus = request.param == "prometheus"
-    if not all(map(shutil.which, (request.param, *["promtool"] * is_prometheus))):
-        pytest.skip(f"{request.param} is not installed")
+    require(request.param, *["promtool"] * is_prometheus)
     folder = tmp_path_factory.mktemp("server")
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = f"127.0.0.1:{free.getsockname()[1]}"

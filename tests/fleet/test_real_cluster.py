@@ -36,6 +36,7 @@ pytestmark = [
     pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.timeout(600),
+    pytest.mark.programs("kubectl", "nsenter"),
     pytest.mark.skipif(
         not clusters.FOLDER and "TEST_KUBERNETES" not in os.environ,
         reason="TEST_CLUSTER names no folder with a cluster; for your own: make test-kubernetes",

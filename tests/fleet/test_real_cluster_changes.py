@@ -3,7 +3,6 @@
 import asyncio
 import json
 import os
-import shutil
 import subprocess
 import time
 from collections.abc import Iterator
@@ -18,6 +17,7 @@ from tests.fleet.cluster_shop import ClusterShop
 from tests.fleet.commands import by_hand, command
 from tests.fleet.helm_chart import Team
 from tests.fleet.test_operator import Console
+from tests.programs import installed
 from tests.until import until
 
 FAILS = "echo 'ERROR no column tariff'; sleep 1; exit 3"
@@ -26,9 +26,8 @@ pytestmark = [
     pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(
-        not clusters.FOLDER or not shutil.which("helm"), reason="needs TEST_CLUSTER and helm"
-    ),
+    pytest.mark.skipif(not clusters.FOLDER, reason="TEST_CLUSTER names no folder with a cluster"),
+    pytest.mark.programs("kubectl", "nsenter", "helm"),
 ]
 
 
@@ -47,7 +46,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ClusterShop
     with running_cluster(folder) as cluster:
         helm = folder / "helm"
         entering = (folder / "kubectl").read_text()
-        helm.write_text(entering.replace(str(shutil.which("kubectl")), str(shutil.which("helm"))))
+        helm.write_text(entering.replace(installed("kubectl"), installed("helm")))
         helm.chmod(0o755)
         shop = ClusterShop(cluster, tmp_path_factory.mktemp("shop"))
         shop.open(recreated("plain"), recreated("synced"))

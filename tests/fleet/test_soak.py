@@ -6,7 +6,6 @@ fleet. ``make bench-night`` runs the whole soak test.
 
 import json
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -25,7 +24,6 @@ pytestmark = [
     pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.timeout(400),
-    pytest.mark.skipif(shutil.which("node") is None, reason="one service needs Node.js"),
 ]
 
 AFTER_S = 5

@@ -3,7 +3,6 @@
 import asyncio
 import json
 import os
-import shutil
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -22,15 +21,13 @@ from engine.remediation.resources.sources import polling_groups, read_service_st
 from engine.walk.model import WalkedService
 from tests.fleet import replayed_discovery
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
-from tests.fleet.namespaces import what_is_missing
-from tests.fleet.systemd_machine import SystemdMachine, systemd_machine
+from tests.fleet.systemd_machine import SystemdMachine, needs_systemd, systemd_machine
 from tests.until import until, wait_until
 
-MISSING = what_is_missing("systemctl", "journalctl")
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.timeout(90),
-    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+    *needs_systemd(),
 ]
 WEB = "web.service"
 FRAGILE = """[Unit]
@@ -225,7 +222,7 @@ async def test_all_units_are_read_at_once_and_a_stopped_unit_is_not_a_fault(
             await read_service_state(bindings["none"])
 
 
-@pytest.mark.skipif(not shutil.which("pkcheck"), reason="not installed: polkitd")
+@pytest.mark.programs("pkcheck")
 async def test_a_user_with_the_printed_rule_can_restart_only_that_unit(
     machine: SystemdMachine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

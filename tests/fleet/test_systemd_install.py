@@ -11,7 +11,7 @@ from tests.fleet.installation import (
     CODE,
     CONFIG,
     DATA,
-    MISSING,
+    NEEDS,
     SETTINGS,
     UNIT,
     Installation,
@@ -21,7 +21,7 @@ from tests.fleet.installation import (
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.timeout(900),
-    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+    *NEEDS,
 ]
 PREVIOUS_RELEASE = "38a4ac97"
 PUBLIC = {"genesis.json", "isolated-processes/engine/charters.json", "web/address.json"}

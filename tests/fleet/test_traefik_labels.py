@@ -6,14 +6,13 @@ import subprocess
 import pytest
 
 from engine.topology.proxy.read import config_of_processes
-from tests.fleet.docker_machine import docker_is_missing, docker_machine
+from tests.fleet.docker_machine import docker_machine, needs_docker
 from tests.until import wait_until
 
-MISSING = docker_is_missing("traefik", "curl", "nsenter")
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.orchestrator,
-    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+    *needs_docker("traefik", "curl"),
 ]
 
 

@@ -15,7 +15,7 @@ from statistics import median
 from engine.integrations.docker.binding import Compose
 from lab.bench.figure import Figure, table
 from tests.fleet.docker_machine import DockerMachine, docker_machine
-from tests.fleet.test_docker_changes import MISSING, Site, deploy
+from tests.fleet.test_docker_changes import Site, deploy
 
 ROUNDS, IMAGE_FILES, MAX_RATIO = 7, 50_000, 2.0
 PROJECT = """name: shop
@@ -77,4 +77,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(MISSING or main())
+    sys.exit(main())

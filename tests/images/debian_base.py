@@ -4,6 +4,7 @@ import shutil
 from pathlib import Path
 
 from tests.fleet.docker_machine import DockerMachine
+from tests.programs import MACHINE_PATH
 
 SUITE = "trixie"
 PACKAGES = "python3,python3-pip,ca-certificates,netbase,tzdata"
@@ -14,7 +15,8 @@ SEARCHED = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 def make_base(machine: DockerMachine, name: str, folder: Path) -> None:
     """Import the image ``name`` with this machine's CA certificates, so builds reach the same hosts."""
     root = folder / SUITE
-    machine.run("debootstrap", "--variant=minbase", f"--include={PACKAGES}", SUITE, str(root))
+    options = ("--variant=minbase", f"--include={PACKAGES}")
+    machine.run("debootstrap", *options, SUITE, str(root), PATH=MACHINE_PATH)
     for unneeded in UNNEEDED:
         shutil.rmtree(root / unneeded)
     # As in the official image, pip installs next to the interpreter, which is named `python`.

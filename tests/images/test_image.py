@@ -12,7 +12,7 @@ import yaml
 
 from infra.staging import IMAGE_USER_SETTINGS, stage_image
 from tests.deploy.test_connected import SETTINGS, staged
-from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
+from tests.fleet.docker_machine import DockerMachine, docker_machine, needs_docker
 from tests.images.debian_base import make_base
 from tests.until import wait_until
 
@@ -20,15 +20,12 @@ ROOT = Path(__file__).resolve().parents[2]
 IMAGE = "registry.test/incident-commander:1"
 AWS_IMAGE = "registry.test/incident-commander-aws:1"
 OF_DEBIAN = os.environ.get("TEST_IMAGE_BASE") == "debian"
-MISSING = docker_is_missing(*(["debootstrap"] if OF_DEBIAN else []))
 STORY_S = 180
 
 pytestmark = [
     pytest.mark.timeout(1_800),
-    pytest.mark.skipif(
-        bool(MISSING) or "TEST_IMAGE_BASE" not in os.environ,
-        reason=MISSING or "make test-images runs it",
-    ),
+    pytest.mark.skipif("TEST_IMAGE_BASE" not in os.environ, reason="make test-images runs it"),
+    *needs_docker(*(["debootstrap"] if OF_DEBIAN else [])),
 ]
 
 

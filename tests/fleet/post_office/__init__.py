@@ -19,6 +19,7 @@ from pathlib import Path
 from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.own_fleet import CONTROL, free_ports
+from tests.programs import NODE
 from tests.until import Patience
 
 HERE = Path(__file__).parent
@@ -134,7 +135,7 @@ class PostOffice:
         return {
             "counter": (limited, urls),
             "rates": (
-                f"{shutil.which('node')} rates.js {rates}",
+                f"{NODE} rates.js {rates}",
                 {"BANK_URL": self.bank.url, "BANK_KEY": "k-1"},
             ),
             "scale": (f"{sys.executable} scale.py {scale}", {}),

@@ -258,7 +258,6 @@ def test_only_its_own_section_is_a_change_of_a_supervisord_program(machine: Mach
     )
 
 
-@pytest.mark.skipif(not shutil.which("git"), reason="git is not installed.")
 def test_a_checkout_names_its_commits_and_packing_is_no_change(machine: Machine) -> None:
     def git(*words: str) -> None:
         identity = ("-c", "user.name=Ada", "-c", "user.email=ada@example.test")

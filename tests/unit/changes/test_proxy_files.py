@@ -23,6 +23,7 @@ from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.validation import validate
 from engine.topology.proxy.files import ConfigFiles
 from engine.topology.proxy.read import config_of_processes
+from tests.programs import installed, require
 from tests.unit.changes.test_host_observer import Machine
 from tests.unit.checks.synthetic.servers import issue, presenting
 from tests.unit.remediation.restore.conftest import root as root
@@ -98,8 +99,8 @@ def responds(port):
 @pytest.fixture(params=PROXIES)
 def proxy(request, machine):
     """Run a real proxy that has one included site with a certificate."""
-    if not (program := shutil.which(request.param)):
-        pytest.skip(f"needs {request.param}")
+    require(request.param)
+    program = installed(request.param)
     it = PROXIES[request.param]
     with (
         socket.create_server(("127.0.0.1", 0)) as one,

@@ -1,7 +1,6 @@
 """What was not read is never listed as checked."""
 
 import os
-import shutil
 import subprocess
 from functools import partial
 
@@ -28,6 +27,7 @@ from engine.topology.builder import MAX_SITES
 from engine.topology.proxy.model import ProxyConfig
 from engine.topology.proxy.read import config_of_processes
 from engine.topology.readings import Network
+from tests.programs import installed
 from tests.unit.topology.test_builder import build, local, reading, site
 from tests.unit.topology.test_proxy_config import MAIN, read
 from tests.unit.topology.test_real_proxies import wait_until
@@ -127,7 +127,7 @@ def test_the_configuration_of_a_proxy_in_a_chroot_is_read(tmp_path, values):
 
 @pytest.mark.parametrize(("options", "server"), [("-f -p 80", ""), ("-f /none.conf", "httpd")])
 def test_the_httpd_of_busybox_is_not_apache(tmp_path, options, server):
-    (program := tmp_path / "httpd").symlink_to(shutil.which("sh"))
+    (program := tmp_path / "httpd").symlink_to(installed("sh"))
     argv = [program, "-c", "echo; read line", *options.split()]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         process.stdout.readline()

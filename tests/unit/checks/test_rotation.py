@@ -1,6 +1,5 @@
 """The files that count as expiring are those that the real logrotate deletes."""
 
-import shutil
 import subprocess
 
 import pytest
@@ -22,7 +21,7 @@ SUFFIXES = (
 )
 
 
-@pytest.mark.skipif(not shutil.which("logrotate"), reason="needs logrotate")
+@pytest.mark.programs("logrotate")
 @pytest.mark.parametrize(
     "options",
     [

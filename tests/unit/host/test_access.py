@@ -2,7 +2,6 @@
 
 import errno
 import os
-import shutil
 import socket
 import subprocess
 import tempfile
@@ -17,6 +16,7 @@ from engine.host.access import has_access
 from engine.host.as_user import holds_for, may_change, may_read
 from engine.host.local import HOST, Endpoint
 from engine.host.users import User
+from tests.programs import installed
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can test as another user")
 USERS = (User(4_001, 4_001), User(4_002, 4_100), User(4_003, 4_003, (4_100,)), User(4_004, 4_004))
@@ -33,8 +33,8 @@ def files(tmp_path):
             (file := folder / f"{bits:o}").touch()
             os.chown(file, 4_001, 4_100)
             file.chmod(bits)
-    if shutil.which("setfacl"):
-        subprocess.run(["setfacl", "-m", "u:4004:rw", tmp_path / "711/600"], check=False)
+    if setfacl := installed("setfacl"):
+        subprocess.run([setfacl, "-m", "u:4004:rw", tmp_path / "711/600"], check=False)
     return [str(it.relative_to(tmp_path)) for it in tmp_path.glob("*/*")] + ["711/missing"]
 
 

@@ -2,7 +2,6 @@
 
 import errno
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -15,6 +14,7 @@ import pytest
 from engine.host import confined
 from engine.host.confined import MAX_REPLY_BYTES, ConfinedWorker, WorkerError
 from engine.host.confined_init import MAX_MEMORY_BYTES, NOBODY
+from tests.programs import installed
 from tests.unit.host.confined_functions import ACTIONS, can_allocate, error_of, mistyped, zeros
 from tests.until import until
 
@@ -135,7 +135,7 @@ def test_the_worker_outlives_the_thread_that_first_called_it(worker):
 def test_the_first_worker_alone_decides_whether_calls_may_run_in_the_parent(worker, monkeypatch):
     worker.call(zeros, 1)
     worker.close()
-    monkeypatch.setattr(sys, "executable", shutil.which("false"))
+    monkeypatch.setattr(sys, "executable", installed("false"))
     with pytest.raises(WorkerError, match="did not start"):
         worker.call(zeros, 1)
     assert ConfinedWorker("other", (zeros,)).call(zeros, 1) == b"\0"

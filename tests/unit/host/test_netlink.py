@@ -1,7 +1,6 @@
 """The kernel's binary answers agree with its text tables and its tools."""
 
 import os
-import shutil
 import socket
 import subprocess
 import sys
@@ -78,7 +77,8 @@ def test_one_thread_reads_another_network_and_leaves_it_again(monkeypatch):
         other.communicate(b"\n")
 
 
-@pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("nft"), reason="needs root and nft")
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.programs("nft", "unshare")
 def test_only_a_change_of_the_rules_raises_their_generation():
     command = ["unshare", "--net", sys.executable, "-c", GENERATIONS]
     first, listed, changed = map(int, subprocess.check_output(command).split())

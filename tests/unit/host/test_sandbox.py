@@ -2,7 +2,6 @@
 
 import os
 import select
-import shutil
 import socket
 import subprocess
 import sys
@@ -102,7 +101,7 @@ def test_nothing_runs_without_a_sandbox(directory, monkeypatch):
         run("true", directory)
 
 
-@pytest.mark.skipif(not shutil.which("nginx"), reason="nginx is not installed")
+@pytest.mark.programs("nginx")
 def test_nginx_passes_with_a_large_log_a_public_address_and_a_remote_upstream(directory):
     (log := directory / "visits").write_bytes(b"x" * (70 << 20))
     (directory / "nginx.conf").write_text(

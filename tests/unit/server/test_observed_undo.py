@@ -3,7 +3,6 @@
 import asyncio
 import json
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -28,6 +27,7 @@ from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.changes.host_observers import host_observers
 from engine.telemetry.log_redaction import redact_configuration
+from tests.programs import installed
 from tests.unit.remediation.actions.test_revert_change import interrupt
 from tests.until import until
 
@@ -149,7 +149,7 @@ class Machine:
 def install_program(machine, release):
     """Replace the executable as a deployment script does. Bytes at its end make it differ."""
     new = machine.root / "app/shop.new"
-    new.write_bytes(Path(shutil.which("sleep")).read_bytes() + release)
+    new.write_bytes(Path(installed("sleep")).read_bytes() + release)
     new.chmod(0o755)
     new.rename(machine.root / "app/shop")
 
@@ -279,7 +279,6 @@ async def test_the_undo_of_a_section_keeps_a_later_edit_of_another_program(machi
     assert (machine.root / "worker.mode").read_text() == "worker-one\n"
 
 
-@pytest.mark.skipif(not shutil.which("git"), reason="needs git")
 @pytest.mark.parametrize("deployment", [("checkout", "feature"), ("merge", "feature")])
 async def test_the_undo_of_a_checkout_leaves_every_branch_as_it_was(machine, deployment):
     def git(*arguments):

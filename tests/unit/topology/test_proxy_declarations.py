@@ -1,7 +1,6 @@
 """Every part of the product recognises a proxy by the same names, which its integration declares."""
 
 import re
-import shutil
 import signal
 import subprocess
 
@@ -17,6 +16,7 @@ from engine.integrations.systemd.selection import Package, UnitFacts, reason_to_
 from engine.platforms.health_checks import is_proxy
 from engine.topology.proxy.programs import PROXIES, program_named
 from engine.topology.proxy.read import config_of_processes
+from tests.programs import installed
 
 
 def proxy_names(*, has_parser: bool) -> frozenset[str]:
@@ -40,7 +40,7 @@ def start(tmp_path):
     started = []
 
     def run(name):
-        (program := tmp_path / name).symlink_to(shutil.which("cat"))
+        (program := tmp_path / name).symlink_to(installed("cat"))
         started.append(it := subprocess.Popen(["cat"], executable=program, stdin=-1, stdout=-1))
         it.stdin.write(b"\n")
         it.stdin.flush()

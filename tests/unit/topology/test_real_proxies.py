@@ -1,7 +1,6 @@
 """The checks read the logs and the certificates of a real nginx and a real Apache."""
 
 import http.client
-import shutil
 import socket
 import subprocess
 import time
@@ -15,6 +14,7 @@ from engine.checks.synthetic.read.certificates import CertificateCollector
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.settings import TrafficConfig
 from engine.host.http_exchange import client_context
+from tests.programs import installed, require
 from tests.unit.checks.synthetic.servers import issue, presenting
 
 MODULES = Path("/usr/lib/apache2/modules")
@@ -68,8 +68,8 @@ def visit(port, name):
 
 @pytest.fixture(params=SERVERS)
 def context(request, tmp_path):
-    if not (program := shutil.which(request.param)):
-        pytest.skip(f"needs {request.param}")
+    require(request.param)
+    program = installed(request.param)
     options, main, site = SERVERS[request.param]
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
@@ -123,7 +123,7 @@ def test_a_certificate_that_had_expired_before_monitoring_began_is_a_warning(con
         ]
 
 
-@pytest.mark.skipif(not shutil.which("nginx"), reason="needs nginx")
+@pytest.mark.programs("nginx")
 def test_a_certificate_is_read_behind_the_proxy_protocol(tmp_path, monkeypatch):
     monkeypatch.setattr("engine.checks.synthetic.read.tls.TIMEOUT_S", 60)
     with socket.create_server(("127.0.0.1", 0)) as free:

@@ -2,7 +2,6 @@
 
 import http.client
 import os
-import shutil
 import socket
 import subprocess
 import threading
@@ -13,6 +12,7 @@ import pytest
 
 from engine.topology.proxy.read import config_of_processes
 from engine.topology.routing import route_for
+from tests.programs import require
 from tests.unit.topology.test_real_proxies import MODULES, NGINX, wait_until
 
 APACHE_MODULES = ("mpm_prefork", "authz_core", "alias", "rewrite", "proxy", "proxy_http", "proxy_balancer", "slotmem_shm", "lbmethod_byrequests")  # fmt: skip
@@ -130,8 +130,8 @@ def running(texts, tmp_path, values):
     """Start a proxy from its command, its main file and its file of sites."""
     for key, value in values.items():
         texts = [it.replace(key, str(value)) for it in texts]
-    if not shutil.which((words := texts[0].split())[0]):
-        pytest.skip(f"needs {words[0]}")
+    words = texts[0].split()
+    require(words[0])
     (tmp_path / "sites").mkdir()
     for name, text in (("main", texts[1]), ("main.yml", texts[1]), ("sites/site", texts[2])):
         (tmp_path / name).write_text(text + "\n")

@@ -1,6 +1,5 @@
 import json
 import os
-import shutil
 import subprocess
 import sys
 from ipaddress import ip_address
@@ -20,6 +19,7 @@ from engine.walk.inquiry import Inquiry, Symptom
 from engine.walk.model import WalkedService
 from engine.walk.read.firewall import blocking_rule
 from engine.walk.read.system import LocalSystem
+from tests.programs import require
 
 LOOPBACK = ip_address("127.0.0.1")
 LOCAL = Packet(4, LOOPBACK, LOOPBACK, 5432, 0, "lo")
@@ -162,8 +162,9 @@ for _ in sys.stdin:
 
 @pytest.fixture
 def namespace():
-    if os.geteuid() != 0 or not all(map(shutil.which, ["unshare", "nsenter", "ip"])):
-        pytest.skip("needs root, unshare, nsenter and ip")
+    require("unshare", "nsenter", "ip")
+    if os.geteuid() != 0:
+        pytest.skip("needs root")
     argv = ["unshare", "--net", sys.executable, "-c", SERVER]
     with subprocess.Popen(
         argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
@@ -296,7 +297,7 @@ def test_a_rule_before_a_containers_own_address_is_found(namespace):
     assert "192.0.2.2:80" in cause.summary
 
 
-@pytest.mark.skipif(not shutil.which("ip"), reason="needs ip")
+@pytest.mark.programs("ip")
 def test_the_routes_of_the_own_network_can_be_read_but_not_changed():
     assert "dev lo" in program_output(0, "ip", "route", "get", "127.0.0.1")
     assert program_output(0, "ip", "-4", "route", "show", "default") is not None

@@ -1,7 +1,6 @@
 """A cause is confirmed only if the failure has met it, and a test that cannot run says so."""
 
 import os
-import shutil
 import time
 from pathlib import Path
 
@@ -17,6 +16,7 @@ from engine.walk.read import confinement
 from engine.walk.read.changes import ServiceRun, changed_files
 from engine.walk.read.system import LocalSystem
 from engine.walk.walker import walk_service
+from tests.programs import installed
 from tests.unit.host.test_sandbox import needs_sandbox
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
@@ -77,11 +77,11 @@ def test_the_starts_own_error_outranks_the_configuration_test(host, failed):
 
 
 @needs_sandbox
-@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
+@pytest.mark.programs("haproxy")
 @pytest.mark.parametrize("line", ["", "frobnicate on"])
 def test_a_start_is_printed_only_for_a_valid_configuration(host, failed, line):
     (file := host.directory / "lb.cfg").write_text(f"listen web\n bind :80\n {line}\n")
-    command = f"{shutil.which('haproxy')} -Ws $OPTIONS"
+    command = f"{installed('haproxy')} -Ws $OPTIONS"
     cause = failed(command, was_stopped=True, Environment=f'"OPTIONS=-f {file}"').cause
     assert (cause.is_repair, "frobnicate" in cause.summary) == (not line, bool(line))
 

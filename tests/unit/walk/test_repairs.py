@@ -2,7 +2,6 @@
 
 import os
 import random
-import shutil
 import subprocess
 from functools import partial
 from pathlib import Path
@@ -19,7 +18,7 @@ from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
 
 pytestmark = [
     test_walks.pytestmark,
-    pytest.mark.skipif(not shutil.which("setfacl"), reason="setfacl is not installed"),
+    pytest.mark.programs("setfacl"),
 ]
 MEMBER, NAMED = User(4_001, 4_001), User(4_002, 4_002)
 

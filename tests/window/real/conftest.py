@@ -1,13 +1,13 @@
 """A display for the real window: the existing one, or a virtual one that the tests start."""
 
 import atexit
-import shutil
 from collections.abc import Generator
 from ctypes.util import find_library
 
 import pytest
 
 from lab.bench.virtual_screen import INSTALL_COMMAND, start_screen
+from tests.programs import installed, require
 
 LIBRARIES = ("xcb-cursor", "xcb-icccm", "xcb-image", "xcb-keysyms", "xkbcommon-x11", "GL", "EGL")
 """Qt aborts the whole process if one of these is missing."""
@@ -16,8 +16,9 @@ LIBRARIES = ("xcb-cursor", "xcb-icccm", "xcb-image", "xcb-keysyms", "xkbcommon-x
 @pytest.fixture(scope="session")
 def screen() -> str:
     """Start a virtual display of 1600 by 1000 pixels and return its name, or skip."""
-    if shutil.which("Xvfb") is None or not all(map(find_library, LIBRARIES)):
+    if not installed("Xvfb") or not all(map(find_library, LIBRARIES)):
         pytest.skip(f"the window needs a virtual display. Run: {INSTALL_COMMAND}")
+    require("Xvfb")
     process, display = start_screen()
     # Qt lives until this process exits and crashes if its display goes first, so the kernel stops
     # the display after our exit.

@@ -1,7 +1,6 @@
 """The checks log in as an administrator only if the server's files show that this works."""
 
 import os
-import shutil
 import subprocess
 import tempfile
 from contextlib import closing, contextmanager
@@ -16,9 +15,13 @@ from engine.cli.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
 from engine.integrations.mysql.admission import mariadb_admission
 from engine.integrations.postgres.admission import postgres_admission
+from tests.programs import MACHINE_PATH, installed
 from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, running, until
 
-PROGRAM = shutil.which("mariadbd") or shutil.which("mysqld") or ""
+PROGRAM = installed("mariadbd|mysqld")
+needs_mysql = pytest.mark.skipif(
+    not PROGRAM or os.geteuid() != 0, reason="needs root, and MariaDB or MySQL"
+)
 
 
 @pytest.mark.parametrize(
@@ -56,7 +59,7 @@ def mysql_after(statement):
         if "mariadb" not in PROGRAM:
             init = [PROGRAM, *options, "--initialize-insecure"]
             options += ["--plugin-load-add=auth_socket.so", "--mysqlx=OFF"]
-        subprocess.run(init, check=True, capture_output=True)
+        subprocess.run(init, check=True, capture_output=True, env={"PATH": MACHINE_PATH})
         options += [f"--port={port}", f"--socket={home}/socket", "--bind-address=127.0.0.1"]
         for user in ("root", "app"):
             with running([PROGRAM, *options]) as process:
@@ -71,7 +74,7 @@ def mysql_after(statement):
 
 
 @pytest.mark.fleet
-@pytest.mark.skipif(not PROGRAM or os.geteuid() != 0, reason="needs root, and MariaDB or MySQL")
+@needs_mysql
 @pytest.mark.parametrize(
     ("identified", "is_read"),
     [
@@ -106,7 +109,7 @@ def test_root_gets_no_failed_login(identified, is_read, tmp_path):
 
 
 @pytest.mark.fleet
-@pytest.mark.skipif(not PROGRAM or os.geteuid() != 0, reason="needs root, and MariaDB or MySQL")
+@needs_mysql
 @pytest.mark.parametrize("variable", ["MARIADB_ROOT_PASSWORD", "MYSQL_ROOT_PASSWORD_FILE"])
 def test_the_root_password_of_a_container_only_creates_the_account(
     variable, tmp_path, monkeypatch, capsys

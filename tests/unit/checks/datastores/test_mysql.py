@@ -1,7 +1,5 @@
 """The MySQL collector against a real MariaDB or MySQL server, if one is on PATH."""
 
-import os
-import shutil
 import subprocess
 import tempfile
 import threading
@@ -18,15 +16,11 @@ from engine.checks.datastores.read.sql_collector import CACHE_S
 from engine.checks.model import FindingSeverity
 from engine.cli.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
+from tests.programs import MACHINE_PATH
 from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, running, until
+from tests.unit.checks.datastores.test_admission import PROGRAM, needs_mysql
 
-PROGRAM = shutil.which("mariadbd") or shutil.which("mysqld") or ""
-pytestmark = [
-    pytest.mark.fleet,
-    pytest.mark.skipif(
-        not PROGRAM or os.geteuid() != 0, reason="needs root and mariadbd or mysqld"
-    ),
-]
+pytestmark = [pytest.mark.fleet, needs_mysql]
 
 
 class Server:
@@ -82,7 +76,7 @@ def started(request):
             init = [base / "bin/mariadb-install-db", *options, "--skip-test-db"]
         else:
             init = [PROGRAM, *options, "--initialize-insecure"]
-        subprocess.run(init, check=True, capture_output=True)
+        subprocess.run(init, check=True, capture_output=True, env={"PATH": MACHINE_PATH})
         options += [f"--port={port}", f"--socket={home}/socket", "--bind-address=127.0.0.1"]
         options += ["--max-connections=20", "--loose-mysqlx=OFF"]
         options += [f"--performance-schema={request.param}"]

@@ -33,7 +33,7 @@ from tests.unit.checks.datastores.test_postgres import server, started
 __all__ = ["server", "started"]
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.skipif(not shutil.which("pgbouncer"), reason="needs pgbouncer"),
+    pytest.mark.programs("pgbouncer"),
 ]
 ALLOWED = {"db": DatastoreConfig(end_sessions=True)}
 

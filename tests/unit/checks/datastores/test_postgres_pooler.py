@@ -1,6 +1,5 @@
 """Monitoring and fixes through a real PgBouncer in transaction mode, as the application's user."""
 
-import shutil
 import tempfile
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -30,7 +29,7 @@ from tests.unit.checks.datastores.test_postgres_fixes import BLOCKED, block, is_
 __all__ = ["server", "started"]
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.skipif(not shutil.which("pgbouncer"), reason="needs pgbouncer"),
+    pytest.mark.programs("pgbouncer"),
 ]
 STATE = "SELECT pg_backend_pid(), name, setting FROM pg_settings"
 

@@ -16,11 +16,12 @@ from engine.checks.datastores.read.credentials import load_account
 from engine.checks.model import FindingSeverity
 from engine.cli.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
+from tests.programs import MACHINE_PATH
 from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, running, until
 
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.skipif(not shutil.which("rabbitmq-server"), reason="needs rabbitmq-server"),
+    pytest.mark.programs("rabbitmq-server"),
     pytest.mark.timeout(300),
 ]
 
@@ -36,7 +37,7 @@ def broker(tmp_path, monkeypatch):
     )
     variables = {
         # Debian's wrappers in /usr/sbin switch to a user who cannot read the test's directory.
-        "PATH": f"/usr/lib/rabbitmq/bin:{os.environ['PATH']}",
+        "PATH": f"/usr/lib/rabbitmq/bin:{MACHINE_PATH}",
         "HOME": tmp_path,
         "ERL_EPMD_PORT": mapper_port,
         "RABBITMQ_NODENAME": "test@localhost",

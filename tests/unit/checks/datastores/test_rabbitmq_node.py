@@ -2,7 +2,6 @@
 
 import os
 import random
-import shutil
 import signal
 import socket
 import struct
@@ -17,11 +16,12 @@ from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import FindingSeverity
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
+from tests.programs import MACHINE_PATH
 from tests.unit.checks.datastores.servers import Monitor, free_port, running, until
 
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.skipif(not shutil.which("rabbitmq-server"), reason="needs rabbitmq-server"),
+    pytest.mark.programs("rabbitmq-server"),
     pytest.mark.timeout(300),
 ]
 
@@ -38,7 +38,7 @@ def broker(tmp_path_factory):
         f"listeners.tcp.1 = {host}:5672\ndistribution.listener.interface = {host}\nloopback_users = none\n"
     )
     variables = {
-        "PATH": f"/usr/lib/rabbitmq/bin:{os.environ['PATH']}",
+        "PATH": f"/usr/lib/rabbitmq/bin:{MACHINE_PATH}",
         "HOME": str(home),
         "ERL_EPMD_PORT": str(free_port()),
         "RABBITMQ_NODENAME": f"test@{host}",

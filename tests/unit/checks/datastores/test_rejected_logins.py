@@ -1,6 +1,5 @@
 """An account that does not exist gets no login, and a rejected one too few to be locked."""
 
-import os
 import re
 import shlex
 from concurrent.futures import ThreadPoolExecutor
@@ -19,12 +18,9 @@ from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.cli.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
 from tests.unit.checks.datastores.servers import Monitor, redis
-from tests.unit.checks.datastores.test_admission import PROGRAM, mysql_after
+from tests.unit.checks.datastores.test_admission import mysql_after, needs_mysql
 
 DAY_S = 86_400
-needs_mysql = pytest.mark.skipif(
-    not PROGRAM or os.geteuid() != 0, reason="needs root, and MariaDB or MySQL"
-)
 
 
 def problem_of(monitor, after_s=5):

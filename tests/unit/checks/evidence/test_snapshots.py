@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import shutil
 import signal
 import socket
 import subprocess
@@ -156,7 +155,7 @@ async def test_python_workers_are_grouped_and_their_peer_is_named(tmp_path: Path
 
 @needs_root
 @pytest.mark.fleet
-@pytest.mark.skipif(not shutil.which("jcmd"), reason="needs a JDK")
+@pytest.mark.programs("jcmd", "java")
 @pytest.mark.parametrize(
     ("flag", "expected"),
     [("-Xmx64m", "called from Shop.java:3."), ("-Xrs", "the JVM does not handle SIGQUIT")],
@@ -318,7 +317,7 @@ def test_descriptors_are_counted_by_type_and_sockets_by_state_without_client_add
     assert "127.0.0.9" not in shown
 
 
-@pytest.mark.skipif(not shutil.which("node"), reason="needs Node.js")
+@pytest.mark.programs("node")
 async def test_a_runtime_without_a_stack_tool_says_how_to_get_a_stack(tmp_path: Path) -> None:
     command = ["node", "-e", "console.log(); process.stdin.resume()"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node:  # noqa: ASYNC220

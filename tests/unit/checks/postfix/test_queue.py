@@ -13,6 +13,7 @@ from engine.checks.model import FindingSeverity
 from engine.checks.settings import ChecksConfig
 from engine.integrations.postfix import read
 from engine.integrations.postfix.deferrals import Reason, parse_deferrals
+from tests.programs import installed
 from tests.replayed import record, replay
 
 INFO, WARNING = FindingSeverity.INFO, FindingSeverity.WARNING
@@ -57,7 +58,7 @@ class Queue:
 def queue(tmp_path):
     for it in (*read.QUEUES, "defer", "hold", "postfix"):
         (tmp_path / it).mkdir()
-    (program := tmp_path / "postfix/master").symlink_to(shutil.which("sh"))
+    (program := tmp_path / "postfix/master").symlink_to(installed("sh"))
     # The subshell is a child with the same name, as a daemon is just after its start.
     command, pipe = [program, "-c", "(echo; read line); exit"], subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, cwd=tmp_path) as master:

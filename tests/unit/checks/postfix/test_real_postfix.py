@@ -15,13 +15,16 @@ from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.model import FindingSeverity
 from engine.host.processes import name_of, process_tree
 from engine.integrations.postfix.collectors import queue_collectors
-from tests.fleet.namespaces import first_process, what_is_missing
+from tests.fleet.namespaces import first_process, needs_namespaces
 from tests.replayed import record, replay
 from tests.until import wait_until
 
 PACKAGE = Path(os.environ.get("TEST_POSTFIX") or Path(__file__).parents[4] / "build/tools/postfix")
-MISSING = what_is_missing("ip") or ("" if PACKAGE.is_dir() else "needs Postfix's unpacked package")
-pytestmark = [pytest.mark.fleet, pytest.mark.skipif(bool(MISSING), reason=MISSING)]
+pytestmark = [
+    pytest.mark.fleet,
+    pytest.mark.skipif(not PACKAGE.is_dir(), reason="needs Postfix's unpacked package"),
+    *needs_namespaces("ip"),
+]
 
 ENVIRONMENT = {
     "MAIL_CONFIG": "/mnt/etc",

@@ -1,7 +1,6 @@
 """A real Apache serves a static front page, and CGI applications below it."""
 
 import os
-import shutil
 import signal
 import socket
 import subprocess
@@ -11,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from engine.checks.traffic.visited_pages import VisitedPage
+from tests.programs import require
 from tests.unit.checks.sites.test_real_sites import Server
 from tests.unit.topology.test_real_proxies import MODULES, wait_until
 
@@ -34,8 +34,7 @@ def respond(script, status):
 
 @pytest.fixture
 def server():
-    if not shutil.which("apache2"):
-        pytest.skip("needs apache2")
+    require("apache2")
     with tempfile.TemporaryDirectory() as name:
         found = Server(directory := Path(name))
         found.visits.common_pages = {

@@ -1,6 +1,5 @@
 """A real nginx with several sites is mapped and probed. Only the clock of the checks is simulated."""
 
-import shutil
 import signal
 import socket
 import subprocess
@@ -19,6 +18,7 @@ from engine.checks.model import FindingSeverity
 from engine.checks.sites.collectors import SiteCollector
 from engine.checks.sites.settings import SiteConfig
 from engine.topology.model import Provenance
+from tests.programs import require
 from tests.unit.topology.test_real_proxies import wait_until
 
 NGINX = """daemon off; master_process off; pid DIR/pid; events {}
@@ -92,8 +92,7 @@ class Server:
 
 @pytest.fixture
 def server():
-    if not shutil.which("nginx"):
-        pytest.skip("needs nginx")
+    require("nginx")
     with tempfile.TemporaryDirectory() as name:  # The path of a socket must be short.
         found = Server(directory := Path(name))
         (directory / "link").symlink_to(directory)

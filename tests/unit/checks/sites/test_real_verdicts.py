@@ -2,7 +2,6 @@
 
 import gzip
 import http.client
-import shutil
 import socket
 import subprocess
 import threading
@@ -22,10 +21,10 @@ from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.settings import TrafficConfig
 from engine.server.walks.machine_walks import run_walks
 from engine.walk.model import WalkedService
+from tests.programs import require
 from tests.unit.checks.sites.test_page_shapes import INSTALLER, NOTICE, REDESIGN, page
 from tests.unit.topology.test_real_proxies import wait_until
 
-pytestmark = pytest.mark.skipif(not shutil.which("nginx"), reason="needs nginx")
 NGINX = """daemon off; master_process off; pid DIR/pid; events {}
 http {
     access_log DIR/access.log; client_body_temp_path DIR; proxy_temp_path DIR; fastcgi_temp_path DIR;
@@ -121,6 +120,7 @@ class Server:
 
 @pytest.fixture
 def server(tmp_path, monkeypatch):
+    require("nginx")
     monkeypatch.setattr("engine.checks.sites.read.probes.OPTIONAL_TIMEOUT_S", 60)
     monkeypatch.setattr("engine.walk.walker._resolution", lambda *_: ())
     with ExitStack() as stack:

@@ -1,9 +1,5 @@
 """``inspect`` compares pages with those that an instance has learned, or says that it cannot."""
 
-import shutil
-
-import pytest
-
 from engine.checks.collector import ServiceTarget
 from engine.checks.collectors import machine_collectors
 from engine.checks.model import CheckReport
@@ -17,8 +13,6 @@ from engine.core.paths import DataPaths
 from engine.server.inspection import uncompared_pages
 from tests.unit.checks.sites.test_page_shapes import NOTICE
 from tests.unit.checks.sites.test_real_verdicts import reply, server  # noqa: F401
-
-pytestmark = pytest.mark.skipif(not shutil.which("nginx"), reason="needs nginx")
 
 
 def inspect(site, learned_dir):

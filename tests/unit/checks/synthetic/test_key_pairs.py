@@ -1,7 +1,6 @@
 """A certificate that was installed without its key, in a real Traefik."""
 
 import os
-import shutil
 import time
 from contextlib import contextmanager, suppress
 
@@ -23,6 +22,7 @@ from engine.summary.builder import build_summary
 from engine.summary.formatting import headline
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import ProxyConfig, VirtualHost
+from tests.programs import installed, require
 from tests.unit.agents.checked_site import CHECKS, PROXY
 from tests.unit.agents.test_site_outages import server_with
 from tests.unit.checks.datastores.servers import free_port, running, until
@@ -45,8 +45,8 @@ def key_of(pair, password=b""):
 
 @pytest.fixture
 def traefik(tmp_path, monkeypatch):
-    if not (program := shutil.which("traefik")):
-        pytest.skip("needs traefik")
+    require("traefik")
+    program = installed("traefik")
     monkeypatch.setattr(tls, "TIMEOUT_S", 60)
     port = free_port()
     (tmp_path / "main.toml").write_text(

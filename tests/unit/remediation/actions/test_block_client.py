@@ -4,7 +4,6 @@ import asyncio
 import ctypes
 import json
 import os
-import shutil
 import socket
 import subprocess
 from collections.abc import Iterator
@@ -30,6 +29,7 @@ from engine.remediation.actions import block_client
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.block_client import MAX_BLOCKS_PER_HOUR, BlockClientHandler
 from engine.remediation.actions.firewall import Firewall, Iptables, Nftables
+from tests.programs import installed, require
 
 CLIENT, VISITOR = "203.0.113.77", "203.0.113.78"
 BLOCK = ClientBlock(proxy="proxy", address=CLIENT, ports=(80, 443))
@@ -40,10 +40,11 @@ _CLONE_NEWNET = 0x40000000
 @pytest.fixture(params=["nft", "iptables"])
 def firewall(request) -> Iterator[Firewall]:
     """Move this thread, and the tools that it starts, into an empty network namespace."""
-    libc, tool = ctypes.CDLL(None), shutil.which(request.param)
+    require(request.param, "ip")
+    libc, tool = ctypes.CDLL(None), installed(request.param)
     with Path("/proc/thread-self/ns/net").open() as original:
-        if not tool or not shutil.which("ip") or os.geteuid() or libc.unshare(_CLONE_NEWNET):
-            pytest.skip(f"needs {request.param}, ip and a network namespace")
+        if os.geteuid() or libc.unshare(_CLONE_NEWNET):
+            pytest.skip("needs root, for a network namespace")
         try:
             for command in ("link set lo up", "route add local 203.0.113.0/24 dev lo"):
                 subprocess.run(["ip", *command.split()], check=True)

@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import shutil
 import socket
 import subprocess
 import time
@@ -30,6 +29,7 @@ from engine.remediation.actions.certificates import (
     ReloadServiceHandler,
     RenewCertificateHandler,
 )
+from tests.programs import require
 from tests.unit.checks.synthetic.servers import PEM, issue
 
 ROOT, SITE = issue("Root", 3_000, 3_650), "shop.example.org"
@@ -211,8 +211,7 @@ class Nginx:
 
 @pytest.fixture
 def nginx(tmp_path, request):
-    if not shutil.which("nginx"):
-        pytest.skip("needs nginx")
+    require("nginx")
     first = getattr(request, "param", EXPIRING)
     server = Nginx(tmp_path, first)
     try:

@@ -4,7 +4,6 @@ import asyncio
 import gzip
 import json
 import os
-import shutil
 import subprocess
 import sys
 import tarfile
@@ -237,7 +236,7 @@ def test_a_wrong_or_needless_or_repeated_action_is_refused(disk):
         perform(disk.handler, action)
 
 
-@pytest.mark.skipif(not shutil.which("journalctl"), reason="needs journalctl")
+@pytest.mark.programs("journalctl")
 def test_journalctl_deletes_exactly_the_listed_files(disk):
     directory = disk.root / "jour" / ("a" * 32)
     names = [f"system@{'b' * 32}-{it:016x}-{it << 40:016x}.journal" for it in range(1, 7)]
@@ -337,7 +336,8 @@ def relieve_a_full_btrfs(directory: str) -> None:
 
 
 @pytest.mark.fleet
-@pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("btrfs"), reason="needs root and btrfs")
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.programs("btrfs", "unshare")
 def test_a_full_btrfs_is_relieved(tmp_path_factory):
     code = f"import sys, {__name__} as it; it.relieve_a_full_btrfs(sys.argv[1])"
     argv = ("unshare", "-m", sys.executable, "-c", code, tmp_path_factory.mktemp("d"))

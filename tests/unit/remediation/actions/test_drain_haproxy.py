@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import shutil
 import subprocess
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -20,7 +19,7 @@ from engine.remediation.actions.drain_instance import BalancerDrainHandler
 from tests.replayed import replayed
 from tests.unit.remediation.actions.test_drain_instance import drain
 
-pytestmark = pytest.mark.skipif(not shutil.which("haproxy"), reason="needs haproxy")
+pytestmark = pytest.mark.programs("haproxy")
 CONFIGURATION = """
 global
   maxconn 50

@@ -2,7 +2,6 @@
 
 import asyncio
 import hashlib
-import shutil
 import subprocess
 import sys
 from contextlib import asynccontextmanager, closing, suppress
@@ -305,7 +304,6 @@ async def test_a_release_whose_directory_is_gone_is_not_restored(site):
     assert (report.outcome, "no longer exists" in report.reason) == (OutcomeKind.NOT_DONE, True)
 
 
-@pytest.mark.skipif(not shutil.which("git"), reason="needs git")
 @pytest.mark.parametrize(("edited", "outcome"), [("notes", "done"), ("code", "not-done")])
 async def test_a_checkout_is_reset_without_losing_uncommitted_edits(site, edited, outcome):
     repo = site.folder / "repo"
@@ -424,7 +422,6 @@ async def test_a_reversal_restarts_a_service_that_loaded_half_of_the_undo(site, 
     assert (await site.starts(3))[1:] == ["one syntax-error r2", "one bad r2"]
 
 
-@pytest.mark.skipif(not shutil.which("git"), reason="needs git")
 @pytest.mark.parametrize("is_deployed_since", [False, True])
 async def test_an_interrupted_reset_is_finished_unless_a_newer_commit_came(
     site, monkeypatch, is_deployed_since

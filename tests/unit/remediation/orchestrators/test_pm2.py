@@ -26,6 +26,7 @@ from engine.platforms.accounts import user_name
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
 from engine.server.discovery.host_definitions import is_undefined, read_definition
+from tests.programs import require
 from tests.replayed import record, replayed
 
 USER = user_name(os.geteuid())
@@ -75,8 +76,7 @@ async def test_the_saved_applications_of_a_dead_daemon_are_down_and_nothing_is_s
 
 @pytest.fixture
 def pm2(tmp_path_factory):
-    if not shutil.which("pm2"):
-        pytest.skip("pm2 is not installed")
+    require("pm2", "node")
     home = tmp_path_factory.mktemp("pm2")
     variables = {
         "PATH": os.environ["PATH"],

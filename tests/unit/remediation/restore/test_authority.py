@@ -17,7 +17,7 @@ from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.validation import passes_test, validate
 from tests.unit.changes.test_host_observer import Machine
 from tests.unit.host.test_sandbox import needs_sandbox
-from tests.unit.remediation.restore.trees import UID, commit, needs_git, needs_root, shell, snapshot
+from tests.unit.remediation.restore.trees import UID, commit, needs_root, shell, snapshot
 
 pytestmark = needs_root
 
@@ -64,7 +64,6 @@ def test_read_access_through_an_observed_group_shows_a_file_but_permits_no_write
         FileRestore(change).apply(tmp_path)
 
 
-@needs_git
 def test_entering_a_checkout_of_root_does_not_make_it_restorable(machine):
     commit(machine.root / "etc")
     start(machine, directory="etc")

@@ -2,7 +2,6 @@
 
 import os
 import shlex
-import shutil
 import sqlite3
 from contextlib import closing, suppress
 
@@ -19,9 +18,7 @@ from engine.platforms.restorer import PartChange
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.checkouts import CheckoutRestore
 from engine.remediation.restore.plan import UndoPlan
-from tests.unit.remediation.restore.trees import UID, commit, needs_git, needs_root, shell, snapshot
-
-pytestmark = needs_git
+from tests.unit.remediation.restore.trees import UID, commit, needs_root, shell, snapshot
 
 
 async def undo(current, saved):
@@ -145,7 +142,7 @@ def test_what_does_not_return_with_the_commit_needs_approval(root, release, risk
     assert undo_risks(commit(root, release), saved) == risks
 
 
-@pytest.mark.skipif(not shutil.which("git-lfs"), reason="needs git-lfs")
+@pytest.mark.programs("git-lfs")
 async def test_an_lfs_file_gets_its_content_and_never_its_pointer(root):
     saved = commit(root, "git init -qb main; git lfs install --local; git lfs track a; echo 1 >a")
     current = commit(root, "echo 2 >a")

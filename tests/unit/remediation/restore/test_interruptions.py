@@ -25,7 +25,7 @@ from engine.remediation.restore.journal import (
     reverse_steps,
 )
 from engine.remediation.restore.plan import UndoPlan
-from tests.unit.remediation.restore.trees import UID, commit, needs_git, shell, snapshot
+from tests.unit.remediation.restore.trees import UID, commit, shell, snapshot
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
 NAMES = ("a", "-b c", os.fsdecode(b"d\xff\n"))
@@ -108,7 +108,6 @@ def two_releases(root, random):
     return CheckoutRestore(PartChange(current, saved)), earlier
 
 
-@needs_git
 @pytest.mark.parametrize("seed", range(3))
 def test_a_killed_undo_of_a_checkout_is_finished_or_reversed(root, tmp_path, seed):
     restore, earlier = two_releases(root, random := Random(seed))
@@ -123,7 +122,6 @@ def test_a_killed_undo_of_a_checkout_is_finished_or_reversed(root, tmp_path, see
     assert shell(root, "git status --porcelain --branch") == "## main"
 
 
-@needs_git
 def test_an_undo_never_touches_content_that_is_not_committed(root, tmp_path):
     outcomes = set()
     for seed in range(16):

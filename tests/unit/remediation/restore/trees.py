@@ -1,7 +1,6 @@
 """Real directories and git checkouts for the tests of an undo."""
 
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -13,7 +12,6 @@ from engine.changes.read.host.releases import checkout_part
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.host.attributes import read_attributes
 
-needs_git = pytest.mark.skipif(not shutil.which("git"), reason="needs git")
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 UID = 61_234
 """A user without an account, like one of ``DynamicUser=``."""
