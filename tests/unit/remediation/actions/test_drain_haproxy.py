@@ -16,6 +16,7 @@ from engine.integrations.haproxy.runtime import admin_socket, read_servers, send
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.drain_instance import BalancerDrainHandler
+from tests.programs import installed
 from tests.replayed import replayed
 from tests.unit.remediation.actions.test_drain_instance import drain
 
@@ -156,9 +157,12 @@ async def test_a_service_without_a_load_balancer_is_not_drained():
 
 
 def _can_unshare():
-    return not (os.geteuid() or subprocess.run(["unshare", "-m", "true"], check=False).returncode)
+    if os.geteuid() or not (unshare := installed("unshare")):
+        return False
+    return not subprocess.run([unshare, "-m", "true"], check=False).returncode
 
 
+@pytest.mark.programs("unshare", "mount")
 @pytest.mark.skipif(not _can_unshare(), reason="needs a mount namespace")
 async def test_an_absolute_link_does_not_lead_to_the_hosts_haproxy(proxies):
     outer = await proxies.start()
