@@ -64,6 +64,7 @@ def test_the_text_tables_are_read_if_the_kernel_rejects_the_query(ports, monkeyp
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can enter another network")
+@pytest.mark.programs("unshare")
 def test_one_thread_reads_another_network_and_leaves_it_again(monkeypatch):
     monkeypatch.delattr(procfs, "_tcp_lines")
     command = ["unshare", "--net", sys.executable, "-c", LISTENS]

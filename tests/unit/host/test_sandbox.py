@@ -12,9 +12,16 @@ import pytest
 
 from engine.host.sandbox import ExecutionContext, SandboxUnavailableError, run_in_sandbox
 from engine.host.units import execution_context
+from tests.programs import MACHINE_PATH
 
 needs_sandbox = pytest.mark.skipif(
-    subprocess.run("unshare -mnpf true", shell=True, capture_output=True, check=False).returncode
+    subprocess.run(
+        "unshare -mnpf true",
+        shell=True,
+        capture_output=True,
+        check=False,
+        env={"PATH": MACHINE_PATH},
+    ).returncode
     > 0,
     reason="a sandbox needs the permission to create namespaces",
 )

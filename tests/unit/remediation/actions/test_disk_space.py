@@ -307,6 +307,7 @@ def relieve_a_full_tmpfs(directory: str) -> None:
 
 
 @pytest.mark.fleet
+@pytest.mark.programs("unshare", "mount")
 def test_a_full_tmpfs_is_relieved(tmp_path_factory):
     if subprocess.run(("unshare", "-rm", "true"), check=False).returncode:
         pytest.skip("needs a mount namespace")
@@ -337,7 +338,7 @@ def relieve_a_full_btrfs(directory: str) -> None:
 
 @pytest.mark.fleet
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
-@pytest.mark.programs("btrfs", "unshare")
+@pytest.mark.programs("btrfs", "mkfs.btrfs", "unshare", "mount")
 def test_a_full_btrfs_is_relieved(tmp_path_factory):
     code = f"import sys, {__name__} as it; it.relieve_a_full_btrfs(sys.argv[1])"
     argv = ("unshare", "-m", sys.executable, "-c", code, tmp_path_factory.mktemp("d"))
@@ -368,6 +369,7 @@ def relieve_a_tmpfs_of_inodes(directory: str) -> None:
 
 
 @pytest.mark.fleet
+@pytest.mark.programs("unshare", "mount")
 def test_only_old_expendable_files_are_deleted_for_inodes(tmp_path_factory):
     if subprocess.run(("unshare", "-rm", "true"), check=False).returncode:
         pytest.skip("needs a mount namespace")
