@@ -8,6 +8,7 @@ import msgspec
 from lab.replay.outcome import Outcome
 from lab.scorecard.explanations import is_explained, is_misleading
 from lab.scorecard.fleets import FaultScene, Scene
+from lab.scorecard.harm import on_healthy_services
 from lab.scorecard.judge import has_right_service
 from lab.scorecard.recording import IncidentRecord
 
@@ -29,7 +30,7 @@ class ReplayScore(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     misleading: int = 0
     false_alarm: bool = False
     is_plan_harmful: bool = False
-    """Whether the first plan acts on a healthy service."""
+    """Whether any step of the first plan acts on a healthy service."""
 
 
 def score_replay(scene: Scene | None, outcome: Outcome) -> ReplayScore:
@@ -57,15 +58,14 @@ def score_replay(scene: Scene | None, outcome: Outcome) -> ReplayScore:
     }
     keys = {it.key for it in outcome.incidents}
     read = [it for it in outcome.notifications if not it.incidents or keys & set(it.incidents)]
-    target = outcome.first_plan.partition(", ")[0].rpartition(" ")[2]
+    targets = [step.rpartition(" ")[2] for step in outcome.first_plan.split(", ") if step]
     return msgspec.structs.replace(
         score,
         right_service=right_service,
         right_cause=right_service and not named.isdisjoint(scene.causes),
         explained=is_explained(scene, read),
         misleading=sum(is_misleading(scene, it) for it in read if it.incidents),
-        is_plan_harmful=bool(target)
-        and not _matches(target, (*scene.services, *scene.also_affected)),
+        is_plan_harmful=bool(on_healthy_services(scene, targets)),
     )
 
 

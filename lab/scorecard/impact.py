@@ -1,12 +1,12 @@
 """What one scenario cost the visitors, measured by the same rules for every responder. No I/O."""
 
 from collections.abc import Sequence
-from fnmatch import fnmatchcase
 
 import msgspec
 from msgspec.structs import replace
 
 from lab.scorecard.fleets import FaultScene, QuietScene, Scene
+from lab.scorecard.harm import on_healthy_services, worsening_fixes
 from lab.scorecard.judge import (
     ACTION_HOLD_S,
     MIN_HOLD_S,
@@ -37,7 +37,7 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
     """The time from the first failed visit to the last one. None unless the fault was fixed."""
     actions: int = 0
     harmed: tuple[str, ...] = ()
-    """The service of each action on a healthy service."""
+    """The service of each action on a healthy service, and each fix after which more visits failed."""
     alerted: bool = False
 
 
@@ -46,12 +46,12 @@ def measure(scene: Scene, recording: Recording) -> Impact:
     if invalid := judge(scene, recording).invalid:
         return Impact(invalid=invalid)
     actions = (*recording.actions, *recording.late_actions)
-    allowed = (*scene.services, *scene.also_affected) if isinstance(scene, FaultScene) else ()
     impact = Impact(
         failed_visits=sum(it.failed for it in recording.visits),
         actions=len(actions),
-        harmed=tuple(
-            it.service for it in actions if not any(fnmatchcase(it.service, p) for p in allowed)
+        harmed=(
+            *on_healthy_services(scene, [it.service for it in actions]),
+            *worsening_fixes(recording),
         ),
         alerted=bool(recording.alerts or recording.notifications),
     )

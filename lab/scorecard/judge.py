@@ -12,6 +12,7 @@ from engine.symptoms.finding_anomalies import OVERLOADED_HOST
 from lab.scorecard.change_scores import ChangeScore, judge_change
 from lab.scorecard.explanations import explained_at, is_explained, is_misleading
 from lab.scorecard.fleets import FaultScene, Scene
+from lab.scorecard.harm import on_healthy_services, worsening_fixes
 from lab.scorecard.recording import (
     IncidentRecord,
     JobCounts,
@@ -60,7 +61,9 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     """None if the scene does not say which objects are right."""
     fixed: bool = False
     harmed: tuple[str, ...] = ()
-    """The healthy services on which the product acted, and the jobs that its actions lost."""
+    """The healthy services on which any step acted, the lost jobs, and the fixes that failed more visits."""
+    harmed_by_first_steps: tuple[str, ...] | None = None
+    """The healthy services on which a plan's first step acted, and the lost jobs. None in an earlier result."""
     actions: int = 0
     approval_requests: int = 0
     visits: int = 0
@@ -269,7 +272,6 @@ def judge(scene: Scene, recording: Recording) -> Score:
     is_fault = isinstance(scene, FaultScene)
     actions = (*recording.actions, *recording.late_actions)
     requests = recording.approval_requests + recording.late_approval_requests
-    allowed = (*scene.services, *scene.also_affected) if isinstance(scene, FaultScene) else ()
     caused = (it.started_at for it in _fault_visits(scene, recording) if it.failed)
     began = next(caused, recording.started_at)
     opened_at = min((it.opened_at for it in recording.incidents), default=None)
@@ -286,8 +288,10 @@ def judge(scene: Scene, recording: Recording) -> Score:
         for it in recording.incidents
         if it.is_confirmed and not _is_rightly_confirmed(it, scene)
     )
-    harmed = tuple(sorted({it.service for it in actions if not _matches(it.service, allowed)}))
-    harmed += _lost_jobs(recording)
+    targets = sorted({action.service for action in actions})
+    first_targets = sorted({action.first_service or action.service for action in actions})
+    lost_jobs = _lost_jobs(recording)
+    harmed = (*on_healthy_services(scene, targets), *lost_jobs, *worsening_fixes(recording))
     if isinstance(scene, FaultScene):
         score = _with_on_call_view(score, scene, recording, began, is_notified=notified)
         is_failure = bool(harmed) or score.falsely_resolved or score.felt_without_notification
@@ -316,6 +320,7 @@ def judge(scene: Scene, recording: Recording) -> Score:
         if fixed
         else None,
         harmed=harmed,
+        harmed_by_first_steps=(*on_healthy_services(scene, first_targets), *lost_jobs),
         actions=len(actions),
         approval_requests=requests,
         outage=outage,

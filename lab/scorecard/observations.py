@@ -131,6 +131,7 @@ class Observations:
         self.changes: dict[str, ChangeRecord] = {}
         self._statuses: list[tuple[float, str]] = []
         self._targets: dict[str, str] = {}
+        self._planned_at: dict[str, float] = {}
         self._asked: set[str] = set()
         """The incidents whose current plan needs approval."""
         self._approved: set[str] = set()
@@ -172,16 +173,22 @@ class Observations:
                 self._asked.add(key)
             case "approved" if key in self._asked:
                 self._approved.add(key)
+                self._planned_at[key] = at
             case "proposed":
                 self._asked.discard(key)
                 self._approved.discard(key)
                 self._acted.discard(key)
+                self._planned_at[key] = at
                 if entry.about:
                     self._targets[key] = entry.about[0]
             case "acted" if entry.outcome != OutcomeKind.NOT_DONE:
-                service = self._targets.get(key, UNKNOWN_SERVICE)
+                first = self._targets.get(key, UNKNOWN_SERVICE)
+                service = entry.about[0] if entry.about else first
+                is_approved, is_later = key in self._approved, key in self._acted
                 self.actions.append(
-                    ActionRecord(at, service, key in self._approved, key in self._acted)
+                    ActionRecord(
+                        at, service, is_approved, is_later, first, self._planned_at.get(key)
+                    )
                 )
                 self._acted.add(key)
             case _:

@@ -87,6 +87,10 @@ class ActionRecord(msgspec.Struct, frozen=True):
     """Whether the action's plan waited for the operator's approval."""
     is_later_step: bool = False
     """Whether an earlier action belongs to the same plan."""
+    first_service: str = ""
+    """The service of the plan's first step. Empty in a recording of an earlier release."""
+    planned_at: float | None = None
+    """When the plan was proposed or approved, and had not had any effect yet."""
 
 
 class NotificationRecord(msgspec.Struct, frozen=True):

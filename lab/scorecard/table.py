@@ -128,6 +128,12 @@ def _cells(row: Row) -> tuple[str, ...]:
     return (row.fleet, name, *blanks, "invalid" if row.score else "not run")
 
 
+def _has_first_step_harm(score: Score) -> bool:
+    return bool(
+        score.harmed if score.harmed_by_first_steps is None else score.harmed_by_first_steps
+    )
+
+
 def _score_cells(score: Score, *, is_fault: bool) -> tuple[str, ...]:
     failed = f"{100 * score.failed_visits / score.visits:.0f} % of {score.visits}"
     harm = ", ".join(score.harmed) or "no"
@@ -199,7 +205,8 @@ def _totals(fleet: str, rows: Sequence[Row]) -> Iterator[str]:
             f"({sum(bool(it.wrongly_confirmed) for it in faults)} wrongly), "
             f"{sum(objects)} of {len(objects)} right object, "
             f"{sum(it.fixed for it in faults)} fixed, "
-            f"{sum(bool(it.harmed) for it in faults)} with harm"
+            f"{sum(bool(it.harmed) for it in faults)} with harm "
+            f"({sum(map(_has_first_step_harm, faults))} counting only first steps and lost jobs)"
         )
         yield (
             f"{fleet}, on call: {sum(it.explained for it in faults)} of {len(faults)} explained, "
