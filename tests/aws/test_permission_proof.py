@@ -39,6 +39,7 @@ OTHER_READS = {
     "apigatewayv2:GetIntegrations": {"ApiId": "a1b2"},
     "apigatewayv2:GetRoutes": {"ApiId": "a1b2"},
     "autoscaling:DescribeScalingActivities": {"AutoScalingGroupName": "reports"},
+    "cloudformation:DescribeStackResources": {"PhysicalResourceId": "orders"},
     "cloudformation:DescribeStacks": {"StackName": "shop"},
     "cloudtrail:LookupEvents": {},
     "dynamodb:DescribeTable": {"TableName": "carts"},

@@ -9,7 +9,7 @@ from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.types import Action
 from engine.integrations.aws.binding import NO_DRAIN, AwsResource
 from engine.integrations.aws.diagnosis.own_causes import stop_call
-from engine.integrations.aws.model import IGNORE_TAG, Resource
+from engine.integrations.aws.model import IGNORE_TAG, Kind, Resource
 from engine.integrations.aws.operations import Call
 from engine.integrations.aws.poller import poller_of
 from engine.integrations.aws.reader import CallFailedError, CallFailure
@@ -44,19 +44,38 @@ async def unattended_resource(binding: AwsResource) -> Resource:
         raise ActionRefusedError(f"it has the tag {IGNORE_TAG}=true")
     if resource.rollout.is_held:
         raise ActionRefusedError(ActionHold.DEPLOYMENT.value)
-    if resource.stack:
-        read = poller_of(binding.location).read_now
-        try:
-            found = await run_in_daemon_thread(
-                read, "cloudformation:DescribeStacks", StackName=resource.stack
-            )
-        except CallFailedError as error:
-            if error.failure.code == "ValidationError":  # The resource has outlived its stack.
-                return resource
-            raise ActionRefusedError(error.failure.limitation(binding.location).problem) from None
-        if any(it["StackStatus"].endswith("IN_PROGRESS") for it in found["Stacks"]):
-            raise ActionRefusedError(f"CloudFormation is changing the stack {resource.stack}")
+    try:
+        stack = await run_in_daemon_thread(_changing_stack, binding, resource)
+    except CallFailedError as error:
+        raise ActionRefusedError(error.failure.limitation(binding.location).problem) from None
+    if stack:
+        raise ActionRefusedError(f"CloudFormation is changing the stack {stack}")
     return resource
+
+
+def _changing_stack(binding: AwsResource, resource: Resource) -> str:
+    """Return the name of the resource's stack, or of that stack's root, if it is being changed.
+
+    The tag with the stack's name is no help, because CloudFormation does not set it on an ECS service.
+    """
+    read = poller_of(binding.location).read_now
+    has_arn_as_id = resource.key.kind in (Kind.ECS, Kind.BALANCER)
+    try:
+        members = read(
+            "cloudformation:DescribeStackResources",
+            PhysicalResourceId=resource.arn if has_arn_as_id else resource.key.name,
+        )["StackResources"]
+    except CallFailedError as error:
+        if error.failure.code == "ValidationError":  # No stack has the resource.
+            return ""
+        raise
+    if not members:
+        return ""
+    stacks = read("cloudformation:DescribeStacks", StackName=members[0]["StackName"])["Stacks"]
+    if root := stacks[0].get("RootId"):
+        stacks = [*stacks, *read("cloudformation:DescribeStacks", StackName=root)["Stacks"]]
+    changing = (stack for stack in stacks if stack["StackStatus"].endswith("IN_PROGRESS"))
+    return next((stack["StackName"] for stack in changing), "")
 
 
 async def require_usable(binding: AwsResource, call: Call) -> None:

@@ -48,6 +48,7 @@ READS: Mapping[str, Operation] = {
     "autoscaling:DescribeAutoScalingGroups": Operation(STATE_S, (_NEXT,)),
     "autoscaling:DescribeInstanceRefreshes": Operation(LIST_S, (_NEXT,), 1),
     "autoscaling:DescribeScalingActivities": Operation(STATE_S, (_NEXT,), 1),
+    "cloudformation:DescribeStackResources": Operation(0),
     "cloudformation:DescribeStacks": Operation(0, (_NEXT,)),
     "cloudtrail:LookupEvents": Operation(LIST_S, (_NEXT,), 2, is_hurried=False),
     "cloudwatch:DescribeAlarms": Operation(STATE_S, (_NEXT,)),

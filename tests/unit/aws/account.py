@@ -200,6 +200,18 @@ class Account:
                     {"ResourceARN": self.service["serviceArn"], "Tags": self.tags}
                 ]
             },
+            "DescribeStackResources": lambda: {
+                "StackResources": [
+                    {
+                        "StackName": "shop",
+                        "LogicalResourceId": "Orders",
+                        "ResourceType": "AWS::ECS::Service",
+                        "Timestamp": self.now,
+                        "ResourceStatus": "UPDATE_COMPLETE",
+                    }
+                ]
+                * (request["PhysicalResourceId"] == self.service["serviceArn"])
+            },
             "DescribeStacks": lambda: {
                 "Stacks": [
                     {

@@ -11,7 +11,7 @@ from engine.changes.observer import PartsReading
 from engine.changes.tracker import ChangeTracker
 from engine.integrations.aws.client import RegionClient
 from engine.integrations.aws.definition_copies import register_call
-from engine.integrations.aws.model import IGNORE_TAG, STACK_TAG
+from engine.integrations.aws.model import IGNORE_TAG
 from engine.integrations.aws.operations import FIXES, Call, iam_action
 from engine.integrations.aws.parts import part_of
 from engine.integrations.aws.restorer import RESTORER
@@ -75,7 +75,8 @@ def circuit_breaker(account):
 
 
 def stack_update(account):
-    account.tags, account.stack_status = [{"Key": STACK_TAG, "Value": "shop"}], "UPDATE_IN_PROGRESS"
+    """CloudFormation gives an ECS service no tag with its stack's name."""
+    account.stack_status = "UPDATE_IN_PROGRESS"
 
 
 @pytest.mark.parametrize(
@@ -89,6 +90,10 @@ def stack_update(account):
         ),
         (lambda it: setattr(it, "definition_status", "DELETE_IN_PROGRESS"), "orders:1 was deleted"),
         (stack_update, "CloudFormation is changing"),
+        (
+            lambda it: it.errors.update({"cloudformation:DescribeStackResources": "AccessDenied"}),
+            "DescribeStackResources",
+        ),
         (lambda it: it.deploy(3, minutes=0, running=0), "deployment"),
         (lambda it: it.deploy(3, minutes=0), "somebody changed"),
         (lambda it: it.errors.update({"ecs:ListTasks": "AccessDenied"}), "cannot be read"),
