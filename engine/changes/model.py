@@ -2,6 +2,7 @@
 
 import msgspec
 
+from engine.changes.data_settings import NamedDatabase
 from engine.changes.machine.permissions import PathAccess, PermissionChange
 from engine.changes.observer import ChangeOwner
 from engine.core.codec import digest_of, encode
@@ -54,6 +55,8 @@ class UndoStep(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The command that validates the restored file."""
     is_reloadable: bool = False
     """Whether a reload activates the restored part. Otherwise the service needs a restart."""
+    is_in_place: bool = False
+    """Whether the change wrote into the running release, as a pull does."""
 
 
 class Change(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -244,6 +247,7 @@ class ServiceState(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """The kinds of which the service has parts."""
     group: str = ""
     """The project whose services are deployed together with this one, if there is one."""
+    database: NamedDatabase = NamedDatabase.NONE
 
     def risks_of(self, state: Digest) -> tuple[str, ...]:
         """Return the ids of the risks for which restoring ``state`` needs approval."""

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.changes.data_settings import named_database
 from engine.changes.diffs import (
     MAX_NAME_CHARS,
     MAX_VERSION_CHARS,
@@ -267,6 +268,7 @@ class ChangeTracker:
             has_release=any(it.startswith(f"{ChangeKind.RELEASE} ") for it in history.parts),
             owner=next(filter(None, (it.owner for it in releases)), None),
             group=self._groups.get(service, ""),
+            database=named_database(part for key, part in self._parts.items() if key[0] == service),
             since_ms=min(history.first_read_ms.values(), default=0),
             compared=tuple(
                 kind

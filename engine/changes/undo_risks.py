@@ -1,9 +1,11 @@
 """The reasons, besides migrations and secrets, for which an undo needs approval. No I/O."""
 
+import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
 from engine.changes.access_rules import lifts_restriction
+from engine.changes.data_settings import may_move_data
 from engine.changes.observer import ContentFormat, Part, WriteAccess
 from engine.changes.restored_secrets import removes_credential
 from engine.changes.statements import statements_of
@@ -13,17 +15,24 @@ ACCESS_RULE = "access-rule"
 ALARM_ONLY = "alarm-only"
 BUILD_OUTPUT = "build-output"
 CLOUD_SETTING = "cloud-setting"
+DATA_LOCATION = "data-location"
 DATA_STORE_VERSION = "data-store-version"
 FILE_PERMISSIONS = "file-permissions"
 """Marks an undo in which a saved file differs only in its owner or mode."""
+IN_PLACE = "in-place"
+"""Marks the undo of a deployment that writes into the running release, and may not have ended."""
 LOCKFILES = "lockfiles"
 MOUNTS = "mounts"
 PATH_PERMISSIONS = "path-permissions"
 """Marks an undo that restores only the owner and mode of one path."""
 POSSIBLE_MIGRATION = "possible-migration"
-"""Marks the undo of an image that has run with data whose format is not compared."""
+"""Marks the undo of a release that has run with data whose format is not compared."""
 REFUSED_REQUESTS = "refused-requests"
-"""The agents add this risk and ``ALARM_ONLY`` by the effect of a change. All others follow from its parts."""
+"""The agents add this risk, ``ALARM_ONLY`` and ``IN_PLACE`` by the effect of a change."""
+RESTORED_SECRET = "restored-secret"  # noqa: S105 - An id.
+"""Marks a rollback. The undo of a saved state has a field for this."""
+RIGHTS = "rights"
+"""Marks an undo that changes what a service may do, or who can reach it."""
 SERVICE_DATA = "service-data"
 SUBMODULES = "submodules"
 UNCOMPARED_RELEASE = "uncompared-release"
@@ -34,6 +43,15 @@ WEAKER_PROTECTION = "weaker-protection"
 MIN_NEW_RECORDS = 3
 """A writable settings file that gains this many entries at once may be where the service stores them."""
 _KINDS_WITH_RULES = (ChangeKind.CONFIG, ChangeKind.ENVIRONMENT, ChangeKind.UNIT)
+_UNIT_RIGHTS = re.compile(
+    r"(?:user|group|supplementary_groups|ambient_capabilities|add_capability|add_device|device_allow"
+    r"|publish_port|network|podman_args) "
+)
+_RUNS_CONTAINER = re.compile(r"\b(?:docker|podman|nerdctl) (?:container )?(?:run|create) ")
+_CONTAINER_OPTION = re.compile(
+    r" (?!-e |--env |-m |--memory|--cpu|--health|--log|--stop|--restart)(--?[a-z][\w-]*(?: (?!-)\S+)?)"
+)
+"""An option with its value, unless it is known to grant nothing."""
 
 
 class _Wording(NamedTuple):
@@ -58,6 +76,10 @@ _WORDING = {
         "the checkout has build output that the undo does not rebuild",
         "Run the build again afterwards, or the service may keep running the newer code.",
     ),
+    DATA_LOCATION: _Wording(
+        "the undo changes a setting that may select where data is stored",
+        "If it does, the service no longer sees what it has written since the change, so copy that first.",
+    ),
     DATA_STORE_VERSION: _Wording(
         "the undo changes the version of a data store",
         "The earlier version may be unable to read the data, so take a backup first.",
@@ -65,6 +87,10 @@ _WORDING = {
     FILE_PERMISSIONS: _Wording(
         "the undo changes the owner or mode of a file",
         "Check that the change was not intended.",
+    ),
+    IN_PLACE: _Wording(
+        "the deployment has not restarted the service, so it may still be in progress",
+        "Check that its last step has run.",
     ),
     LOCKFILES: _Wording(
         "the undo changes a lockfile, but not the installed dependencies",
@@ -85,6 +111,14 @@ _WORDING = {
     REFUSED_REQUESTS: _Wording(
         "the requests are rejected or get a fixed answer, which may be intended",
         "If the change added an access restriction or a maintenance page, the undo removes it.",
+    ),
+    RESTORED_SECRET: _Wording(
+        "the rollback restores an earlier secret",
+        "Check that it was not replaced because it had leaked.",
+    ),
+    RIGHTS: _Wording(
+        "the undo changes the rights of the service, or who can reach it",
+        "If the change restricted its user, mounts, ports or networks, the undo lifts that restriction.",
     ),
     SERVICE_DATA: _Wording(
         "the undo reverts a file that the service itself may have written",
@@ -111,6 +145,7 @@ _WORDING = {
         "Users or clients that the change locked out get access again.",
     ),
 }
+RISK_REASONS = {risk: wording.reason for risk, wording in _WORDING.items()}
 
 
 def undo_risks(current: Part | None, saved: Part | None) -> tuple[str, ...]:
@@ -132,6 +167,10 @@ def undo_risks(current: Part | None, saved: Part | None) -> tuple[str, ...]:
             found.add(WEAKER_PROTECTION)
         elif _differs_only_in_access(current, saved):
             found.add(FILE_PERMISSIONS)
+    if _rights_in(current) != _rights_in(saved):
+        found.add(RIGHTS)
+    if may_move_data(current, saved):
+        found.add(DATA_LOCATION)
     if removes_credential(current, saved):
         found.add(WEAKER_PROTECTION)
     if _lifts_restriction(current, saved):
@@ -148,7 +187,7 @@ def merged_risks(groups: Iterable[Iterable[str]]) -> tuple[str, ...]:
 
 def risk_reason(risk: str) -> str:
     """Return why an undo needs approval, as a clause. A newer release may report an unknown id."""
-    return _WORDING[risk].reason if risk in _WORDING else f"the undo has the risk {risk}"
+    return RISK_REASONS.get(risk, f"the undo has the risk {risk}")
 
 
 def risk_warning(risk: str) -> str:
@@ -156,6 +195,19 @@ def risk_warning(risk: str) -> str:
     reason = risk_reason(risk)
     consequence = _WORDING[risk].consequence if risk in _WORDING else ""
     return f"{reason[0].upper()}{reason[1:]}. {consequence}".rstrip()
+
+
+def _rights_in(part: Part | None) -> set[str]:
+    """Return what a unit says about the user of its service, and the options of a container that it runs."""
+    if part is None or part.kind is not ChangeKind.UNIT:
+        return set()
+    found: set[str] = set()
+    for statement in statements_of(part.content.replace(b"\\\n", b" ")):
+        if _UNIT_RIGHTS.match(statement.text):
+            found.add(statement.text)
+        elif _RUNS_CONTAINER.search(statement.text):
+            found.update(_CONTAINER_OPTION.findall(statement.text))
+    return found
 
 
 def _lifts_restriction(current: Part | None, saved: Part | None) -> bool:

@@ -19,7 +19,12 @@ def undo_step(
     if part is None or not (text := _restoration(part, is_new=saved is None)):
         return None
     check = shlex.join(json.loads((current or part).restore.get("validate", "[]")))
-    return UndoStep(text=mask(text), check=mask(check), is_reloadable=part.is_reloadable)
+    return UndoStep(
+        text=mask(text),
+        check=mask(check),
+        is_reloadable=part.is_reloadable,
+        is_in_place="checkout" in part.restore,
+    )
 
 
 def _restoration(part: Part, *, is_new: bool) -> str:

@@ -4,6 +4,8 @@ from enum import StrEnum
 
 import msgspec
 
+_CACHES = ("package-cache", "build-cache", "named-directories")
+
 
 class Cleanup(msgspec.Struct, frozen=True, kw_only=True):
     """The files of one category of the allow-list whose deletion would relieve a filesystem."""
@@ -17,6 +19,13 @@ class Cleanup(msgspec.Struct, frozen=True, kw_only=True):
     directory: str = ""
     """The directory that contains all of the files."""
     count: int = 0
+    is_expiring: bool = False
+    """Whether all of the files are copies of logs that are about to expire."""
+
+    @property
+    def is_expendable(self) -> bool:
+        """Whether the files are caches or expiring copies, which nobody misses."""
+        return self.is_expiring or self.category in _CACHES
 
 
 def vacuum_command(directory: str, kept_files: str) -> tuple[str, ...]:

@@ -15,6 +15,7 @@ import msgspec
 
 from engine._compat.settings import AliasedToml, read_aliased_toml
 from engine.changes.settings import ChangesConfig
+from engine.checks.plugins.findings import RESULT as PLUGIN_RESULT
 from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.expectation import BodyExpectation
@@ -29,6 +30,7 @@ from engine.consensus.cluster.policy import (
     Automation,
     EscalationConfig,
     Rules,
+    automation_for,
     read_rules,
     write_rules,
 )
@@ -38,7 +40,7 @@ from engine.core.durations import parse_duration_s
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import read_toml
 from engine.core.paths import DataPaths
-from engine.core.types import SignalKind
+from engine.core.types import Policy, SignalKind
 from engine.host.command_safety import objection_to
 from engine.integrations.aws.scope import AwsConfig
 from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
@@ -298,7 +300,7 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     automation: Automation | None = None
     """Whether fixes of each risk level are only reported, need approval or run automatically.
 
-    Used if there is no policy file.
+    Used if there is no policy file. Without this table, every fix needs approval.
     """
     handover: EscalationConfig | None = None
     """The command or webhook that receives incidents that the agents escalate. Used if there is no policy file."""
@@ -439,7 +441,7 @@ def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
     if settings.policy:
         return settings, manifest, read_rules(path.parent / settings.policy)
     automation, handover = (
-        settings.automation or Automation(),
+        settings.automation or automation_for(Policy.ASK),
         settings.handover or EscalationConfig(),
     )
     return settings, manifest, Rules(automation=automation, handover=handover)
@@ -566,6 +568,11 @@ def _action_error(settings: EngineSettings) -> str:
     for action in settings.action:
         if names.count(action.name) > 1:
             return f"action {action.name!r} is listed twice; rename or remove one"
+        if action.finding == PLUGIN_RESULT.id and not action.object and settings.checks.command[1:]:
+            return (
+                f"action {action.name!r}: any plugin would trigger it. Set object to the name of "
+                f"one, such as {settings.checks.command[0].name!r}"
+            )
         for key, argv in action.commands.items():
             if objection := objection_to(argv):
                 return f"action {action.name!r}: {key}: {objection}"

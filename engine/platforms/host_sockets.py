@@ -12,11 +12,8 @@ from engine.host.processes import proc_text, socket_inodes
 from engine.host.procfs import read_all_process_stats, read_tcp_sockets
 from engine.host.socket_tables import unix_peers
 from engine.platforms.discovered import SocketUse, kind_of
+from engine.topology.mentions import STORE_PORTS
 
-STORE_PORTS = frozenset(
-    {1433, 1521, 2379, 3306, 4222, 5432, 5671, 5672, 6379, 6432, 9042, 9092, 9200, 11211, 27017}
-)
-"""The default ports of data stores and message brokers, which identify one on another machine."""
 _UNIX_ROW = re.compile(r"^\w+: \w+ \w+ (\w+) \w+ \w+ +(\d+) (.+)$", re.MULTILINE)
 _ACCEPTS = "00010000"
 

@@ -1,6 +1,6 @@
 """Queries on the calls between a fleet's services. No I/O."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Container
 from functools import lru_cache
 
 from engine.analysis.diagnosis.calls import (
@@ -11,6 +11,8 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.symptoms.recovery import is_external_caller
+from engine.telemetry.sliding_window import SlidingWindow
+from engine.work.brokers import brokers_of
 
 
 def with_dependencies(
@@ -42,3 +44,19 @@ def graph_of(manifest: Manifest) -> DependencyGraph:
     }
     reached_by = {name: frozenset({name, *map(str, manifest.callers_of(name))}) for name in names}
     return DependencyGraph(reached_by, hidden)
+
+
+def callees_of(
+    service: str, window: SlidingWindow, ports: Container[int] | None = None
+) -> set[str]:
+    """Return the services and external dependencies that ``service`` calls on its machine's map.
+
+    With ``ports``, return only those that listen on one of them.
+    """
+    spec = window.manifest.spec(service)
+    report = window.checks.last_report(spec.place) if spec else None
+    if report is None or report.system_map is None:
+        return set()
+    if ports is not None:
+        return brokers_of(service, report.system_map, ports)
+    return {call.callee for call in report.system_map.connections if call.caller == service}

@@ -1,15 +1,22 @@
 """Tells whether a plan restarts a store that holds unsaved data, or a worker that holds a job. No I/O."""
 
-from engine.checks.datastores.held_jobs import LASTING_MS, job_at_risk
+from engine.checks.datastores.held_jobs import JOB_CONSUMER, LASTING_MS, job_at_risk, queues_of
 from engine.consensus.cluster.action_guards import stops_process
 from engine.core.types import (
+    FaultKind,
     RemediationPlan,
     RestartReplica,
     RestartService,
     RevertChange,
     RollBack,
+    ServiceName,
 )
+from engine.symptoms.call_graph import callees_of
 from engine.telemetry.sliding_window import SlidingWindow
+from engine.topology.health import WorkKind
+from engine.work.brokers import MESSAGE_BROKER_PORTS
+
+_BROKER_PORTS = MESSAGE_BROKER_PORTS | {5671, 5672}
 
 
 def unsaved_data(plan: RemediationPlan, window: SlidingWindow) -> list[str]:
@@ -30,7 +37,35 @@ def loses_unsaved_data(plan: RemediationPlan, window: SlidingWindow) -> bool:
 
 
 def interrupted_jobs(plan: RemediationPlan, window: SlidingWindow) -> list[str]:
-    """Return a clause for each running worker that ``plan`` may stop and that may hold a job."""
-    stopped = dict.fromkeys(it.service for it in plan.actions if stops_process(it))
-    running = (it for it in stopped if (status := window.status(it)) is None or status.alive)
-    return [why for it in running if (why := job_at_risk(it, window.checks.last_work, LASTING_MS))]
+    """Return a clause for each running service that ``plan`` may stop and that may hold a job."""
+    found: dict[str, str] = {}
+    for action in filter(stops_process, plan.actions):
+        service, status = action.service, window.status(action.service)
+        if status is not None and not status.alive:
+            continue
+        if why := job_at_risk(service, window.checks.last_work, LASTING_MS):
+            found[service] = why
+        elif _may_take_unseen_jobs(service, plan.hypothesis.kind, window):
+            found[service] = f"no check shows whether {service} is working on a job"
+    return list(found.values())
+
+
+def _may_take_unseen_jobs(service: ServiceName, fault: FaultKind, window: SlidingWindow) -> bool:
+    """Check whether a service may take jobs from a source that is not read. A port proves nothing."""
+    manifest, work = window.manifest, window.checks.last_work
+    spec = manifest.spec(service)
+    report = window.checks.last_report(spec.place) if spec else None
+    if spec is None or spec.stateful or report is None or report.system_map is None:
+        return False
+    if queues_of(service, work) or any(service in queue.schedulers for queue in work):
+        return False
+    if any((each.check, each.service) == (JOB_CONSUMER.id, service) for each in report.findings):
+        return True
+    read = {queue.service for queue in work if queue.kind is WorkKind.QUEUE}
+    if callees_of(service, window, _BROKER_PORTS) - read:
+        return True
+    sites = window.checks.sites.values()
+    if manifest.is_server(service) or any(service in (site.proxy, *site.callees) for site in sites):
+        return False
+    # Nothing is known to send it requests, so what it holds or waits for may belong to a job.
+    return fault in (FaultKind.LEAK, FaultKind.USED_UP) or bool(callees_of(service, window))

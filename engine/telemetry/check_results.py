@@ -279,6 +279,10 @@ class CheckResults:
         """The background work in each machine's last report, however old that is."""
         return [it for _, report in self._reports.values() for it in report.work]
 
+    def last_report(self, node: str) -> CheckReport | None:
+        """Return a machine's last report, however old that is."""
+        return self._reports[node][1] if node in self._reports else None
+
     def has_replica(self, service: str) -> bool:
         """Check whether ``service`` is the primary of a monitored replica."""
         roles = [it for _, report in self._reports.values() for it in report.roles]

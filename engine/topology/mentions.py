@@ -17,6 +17,10 @@ DEFAULT_PORTS = {
     "mongodb": 27017, "amqp": 5672, "amqps": 5671, "smtp": 25, "smtps": 465, "ldap": 389,
     "ldaps": 636, "nats": 4222, "memcached": 11211,
 }  # fmt: skip
+DATABASE_PORTS = frozenset({1433, 1521, 3306, 5432, 6432, 9042, 27017})
+"""The default ports of databases that have a schema."""
+STORE_PORTS = DATABASE_PORTS | {2379, 4222, 5671, 5672, 6379, 9092, 9200, 11211}
+"""The default ports of data stores and message brokers, which identify one on another machine."""
 _HOST = r"(?:\[[\da-f:]{2,39}\]|[a-z\d][\w.-]{0,252}+)(?::\d{1,5})?"
 _HOSTS = rf"{_HOST}(?:,{_HOST}(?![=:]))*"
 # Everything up to the last "@" may be a password, even if it contains a slash or a quote.

@@ -163,7 +163,7 @@ class OwnFleet:
         log = f'[[log]]\nservice = "pricing"\npath = "{folder}/pricing.log"\nformat = "plain"'
         doors = f"[doors]\nport = {self.doors}"
         (folder / "tickets.toml").write_text(
-            "\n".join(['fleet = "fleet.toml"', doors, log, *bindings])
+            "\n".join(['fleet = "fleet.toml"', '[automation]\nlow = "auto"', doors, log, *bindings])
         )
 
     # --- start and stop ---------------------------------------------------------------------------

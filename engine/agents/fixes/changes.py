@@ -11,13 +11,16 @@ from engine.agents.changes.projects import share_project
 from engine.agents.fixes.permissions import is_restore_outdated, permission_restores
 from engine.agents.fixes.refusals import turns_clients_away
 from engine.agents.fixes.remedy import IncidentView, Remedy, is_on_hold
+from engine.changes.data_settings import NamedDatabase
 from engine.changes.model import RISKS_FORMAT
 from engine.changes.undo_risks import (
     ALARM_ONLY,
     DATA_STORE_VERSION,
+    IN_PLACE,
     PATH_PERMISSIONS,
     POSSIBLE_MIGRATION,
     REFUSED_REQUESTS,
+    RESTORED_SECRET,
     merged_risks,
 )
 from engine.changes.verdicts.blame import Standing, Suspicion, change_evidence
@@ -47,7 +50,7 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.diagnosis.hypotheses import SUSPECTED_PERMILLE, change_hypothesis
-from engine.symptoms.call_graph import with_dependencies
+from engine.symptoms.call_graph import callees_of, with_dependencies
 from engine.symptoms.change_suspects import (
     SAME_RELEASE_MS,
     deployed_together,
@@ -60,11 +63,14 @@ from engine.symptoms.exception_surges import ERROR_LEVELS
 from engine.symptoms.instance_health import is_healthy
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
+from engine.topology.builder import is_external
+from engine.topology.mentions import DATABASE_PORTS
 
 MIGRATION_LEAD_MS = 900_000
 """A schema change this long before a release may belong to that release."""
-_IMAGE = "image"
-"""The name of the release of a service that runs in containers."""
+_SYMPTOM_REASONS = (Reason.ERRORS, Reason.LATENCY, Reason.FAILED_CHECKS, Reason.WORK_STOPPED)
+_OBSERVED_RISKS = frozenset({ALARM_ONLY, IN_PLACE, POSSIBLE_MIGRATION, REFUSED_REQUESTS})
+"""The risks that one agent may see before another does."""
 _SCHEMALESS_KINDS = frozenset({"redis"})
 _NEVER_REVERTED = frozenset({ChangeKind.PACKAGE, ChangeKind.CERTIFICATE})
 """A deployment with one of these is left to an operator, because half of it cannot be undone."""
@@ -199,21 +205,29 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
         agreed is not None
         and isinstance(agreed.record, ChangeObserved)
         and _is_justified(blamed, view)
-        and not _has_migration(blamed.service, [agreed.record], view)
-        and (
-            view.machine.law.catalogue.fold >= RISKS_FORMAT
-            or not _data_risks([agreed.record], view)
-        )
-        and not any(
-            isinstance(it.record, ChangeObserved)
-            and (it.record.replaces_secret or it.record.undo_risks)
-            for it in (
-                *view.machine.service_changes.get(blamed.service, ()),
-                *view.window.changes.of(blamed.service),
-            )
-            if it.id in blamed.changes
-        )
+        and (bool(plan.approval_reasons) or not rollback_risks(blamed.service, view))
     )
+
+
+def rollback_risks(service: ServiceName, view: IncidentView) -> tuple[str, ...]:
+    """Return the ids of the risks of returning to the earlier release without a saved state."""
+    window = view.window
+    if window.is_rehearsal:
+        return ()  # The demo shop's releases differ only in their injected faults.
+    risks = set(_release_risks(service, view))
+    if (release := judged_release(window, service)) is not None:
+        recorded = (*view.machine.service_changes.get(service, ()), *window.changes.of(service))
+        undone = [
+            change.record
+            for change in recorded
+            if change.id in release.changes and isinstance(change.record, ChangeObserved)
+        ]
+        risks.update(_effect_risks(release, view), *(record.undo_risks for record in undone))
+        if any(record.replaces_secret for record in undone):
+            risks.add(RESTORED_SECRET)
+        if undone and _has_migration(service, undone, view):
+            risks.add(POSSIBLE_MIGRATION)
+    return tuple(sorted(risks))
 
 
 def _seems_healthy(service: ServiceName, view: IncidentView) -> tuple[bool, bool]:
@@ -224,8 +238,10 @@ def _seems_healthy(service: ServiceName, view: IncidentView) -> tuple[bool, bool
 
 
 def _covers(action: Repair, own: RevertChange) -> bool:
-    """Check whether ``action`` is this agent's own undo, or only adds a refusal that another has seen."""
-    return action in (own, replace(own, risks=merged_risks((own.risks, (REFUSED_REQUESTS,)))))
+    """Check whether ``action`` is this agent's own undo, or only adds a risk that another has seen."""
+    if not isinstance(action, RevertChange) or replace(action, risks=own.risks) != own:
+        return False
+    return set(own.risks) <= set(action.risks) <= _OBSERVED_RISKS.union(own.risks)
 
 
 def _restores_permissions(action: Repair) -> TypeGuard[RevertChange]:
@@ -391,15 +407,15 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
     restores_secret = bool(state.secrets_restored_by(restored)) or any(
         it.replaces_secret for it in undone
     )
+    has_release = any(it.kind in (ChangeKind.RELEASE, ChangeKind.HELM) for it in undone)
     risks = merged_risks(
-        (state.risks_of(restored), _data_risks(undone, view), *(it.undo_risks for it in undone))
+        (
+            state.risks_of(restored),
+            _release_risks(service, view) if has_release else (),
+            _effect_risks(deployment, view),
+            *(it.undo_risks for it in undone),
+        )
     )
-    if DATA_STORE_VERSION not in risks and _may_hide_migration(undone, view):
-        risks = merged_risks((risks, (POSSIBLE_MIGRATION,)))
-    if turns_clients_away(deployment, view.window, view.now_ms):
-        risks = merged_risks((risks, (REFUSED_REQUESTS,)))
-    if deployment.judgement.reason in (Reason.ALARM, Reason.NEARBY_FAILURE):
-        risks = merged_risks((risks, (ALARM_ONLY,)))
     if risks and view.machine.law.catalogue.fold < RISKS_FORMAT:
         return None  # This ledger cannot make the plan wait for an approval.
     return RevertChange(
@@ -427,27 +443,72 @@ def _history_before(
     return history
 
 
-def _data_risks(undone: Sequence[ChangeObserved], view: IncidentView) -> tuple[str, ...]:
-    """Return the risk of giving a stateful service an earlier release, however it is deployed."""
-    spec = view.machine.manifest.spec(undone[0].service)
-    has_release = any(it.kind in (ChangeKind.RELEASE, ChangeKind.HELM) for it in undone)
-    return (DATA_STORE_VERSION,) if has_release and spec is not None and spec.stateful else ()
+def _release_risks(service: ServiceName, view: IncidentView) -> tuple[str, ...]:
+    """Return the risk of giving a service an earlier release, however it is deployed."""
+    spec = view.machine.manifest.spec(service)
+    if spec is not None and spec.stateful:
+        return (DATA_STORE_VERSION,)
+    return (POSSIBLE_MIGRATION,) if _has_uncompared_schema(service, view) else ()
 
 
-def _may_hide_migration(undone: Sequence[ChangeObserved], view: IncidentView) -> bool:
-    """Check whether a new image has run with a database whose schema is not compared.
+def _has_uncompared_schema(service: ServiceName, view: IncidentView) -> bool:
+    """Check whether a service uses a database that it could have migrated unseen, as many do at a start."""
+    window, manifest = view.window, view.machine.manifest
+    callees = (manifest.spec(call.callee) for call in manifest.call if call.caller == service)
+    states = [
+        window.changes.state(spec.name)
+        for spec in callees
+        if spec and spec.stateful and spec.kind not in _SCHEMALESS_KINDS
+    ]
+    if any(state is None or ChangeKind.SCHEMA not in state.compared for state in states):
+        return True
+    own = window.changes.state(service)
+    named = own.database if own else NamedDatabase.NONE
+    if named is NamedDatabase.FILE or (named is NamedDatabase.SERVER and not states):
+        return True
+    return any(is_external(name) for name in callees_of(service, window, DATABASE_PORTS))
 
-    Unlike a checkout, an image does not show whether it has new migration files.
-    """
-    if not any(it.kind is ChangeKind.RELEASE and it.object.name == _IMAGE for it in undone):
+
+def _effect_risks(deployment: Suspicion, view: IncidentView) -> list[str]:
+    """Return the risks that follow from how the service fails, and not from what has changed."""
+    window, service = view.window, deployment.service
+    risks = [REFUSED_REQUESTS] if turns_clients_away(deployment, window, view.now_ms) else []
+    if deployment.judgement.reason in (Reason.ALARM, Reason.NEARBY_FAILURE):
+        risks.append(ALARM_ONLY)
+    if deployment.is_requested:
+        return risks
+    if _may_be_coincidence(deployment, view):
+        risks.append(ALARM_ONLY)
+    change, status = window.changes.by_id.get(deployment.changes[0]), window.status(service)
+    if (
+        change is not None
+        and change.undo_step is not None
+        and change.undo_step.is_in_place
+        and status is not None
+        and status.alive
+        and status.generation is not None
+        and status.generation.started_ms < change.record.at_ms
+    ):
+        risks.append(IN_PLACE)
+    return risks
+
+
+def _may_be_coincidence(deployment: Suspicion, view: IncidentView) -> bool:
+    """Check whether no log line ties a failure to the service, and something unchecked could cause it too."""
+    window, service, reason = view.window, deployment.service, deployment.judgement.reason
+    if reason not in _SYMPTOM_REASONS:
         return False
-    manifest = view.machine.manifest
-    called = (manifest.spec(it.callee) for it in manifest.call if it.caller == undone[0].service)
-    databases = (
-        it.name for it in called if it and it.stateful and it.kind not in _SCHEMALESS_KINDS
-    )
-    states = map(view.window.changes.state, databases)
-    return any(it is None or ChangeKind.SCHEMA not in it.compared for it in states)
+    if any(
+        figure.metric in (Metric.NEW_EXCEPTIONS, Metric.ERROR_LINES)
+        and figure.after > figure.before
+        for figure in deployment.judgement.figures
+    ) or any(
+        line.level in ERROR_LEVELS
+        for line in window.logs(service, deployment.started_ms, view.now_ms)
+    ):
+        return False
+    # Load on the machine or the network can slow down any service.
+    return reason is Reason.LATENCY or any(map(is_external, callees_of(service, window)))
 
 
 def _may_undo(change: Digest, deployment: Suspicion, view: IncidentView) -> bool:

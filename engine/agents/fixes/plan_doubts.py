@@ -7,15 +7,15 @@ from msgspec.structs import replace
 from engine.agents.changes.container_starts import awaits_route
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes.exhaustion import HEAP, exhausted_resource, is_kept_busy
-from engine.agents.fixes.refusals import turns_clients_away
+from engine.agents.fixes.harm import cannot_start, possible_harm
 from engine.agents.fixes.remedy import IncidentView
-from engine.changes.undo_risks import REFUSED_REQUESTS
 from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.consensus.cluster.action_guards import stops_process
 from engine.consensus.cluster.approval_reasons import (
     BLAMED_BY_ELIMINATION,
     FAULT_RETURNED,
     HOLDS_JOB,
+    MAY_NOT_START,
     STILL_SERVING,
     UNUSUAL_PAGE_ONLY,
     WAITS_FOR_PEER,
@@ -30,18 +30,16 @@ from engine.core.types import (
     RemediationPlan,
     RestartReplica,
     RestartService,
-    RollBack,
     ServiceName,
     SignalKind,
 )
 from engine.diagnosis.citations import cited_id
 from engine.diagnosis.timing import SETTLE_MS
-from engine.symptoms.change_suspects import judged_release
-from engine.symptoms.data_loss import interrupted_jobs
 from engine.symptoms.exception_surges import own_error_spike
 from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.new_errors import new_errors
 from engine.symptoms.site_outages import services_behind
+from engine.symptoms.start_tests import is_down, start_problem
 from engine.symptoms.traffic_suspects import (
     GATEWAY_STATUSES,
     RECENT_MS,
@@ -71,8 +69,11 @@ class RestartDoubt(NamedTuple):
 def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> RestartDoubt | None:
     """Return why a restart of the suspected service may not help, or None if nothing suggests that."""
     service = suspected.service
-    if _is_down(service, window, now_ms):
+    if is_down(service, window, now_ms):
         return None
+    if (problem := start_problem(service, window, now_ms)) and problem.is_certain:
+        step = f"do not restart {service} until that is fixed, because it could not start again"
+        return RestartDoubt(MAY_NOT_START, problem.why, step, is_futile=True)
     if awaits_route(window, service, now_ms):
         step = f"check the log and the health check of {service}"
         return RestartDoubt(BLAMED_BY_ELIMINATION, "it is still starting", step, is_futile=True)
@@ -139,6 +140,8 @@ def _was_refused_for_worker(plan: RemediationPlan, view: IncidentView) -> bool:
 def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> RemediationPlan | None:
     """Return ``plan`` with this agent's reasons for an approval, or None if it must not be proposed."""
     machine, window = view.machine, view.window
+    if cannot_start(plan, window, view.now_ms):
+        return None
     restarted = (
         it.service for it in plan.actions if isinstance(it, RestartService | RestartReplica)
     )
@@ -147,21 +150,15 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
     # A restart frees a queue's worker or a single replica from a connection that has died.
     if any(it.is_futile for it in doubts) and not guarded.is_guarded(plan):
         return None
-    reasons = {it.reason for it in doubts}
-    releases = (
-        judged_release(window, it.service) for it in plan.actions if isinstance(it, RollBack)
-    )
-    if any(it and turns_clients_away(it, window, view.now_ms) for it in releases):
-        reasons.add(REFUSED_REQUESTS)
+    reasons = {it.reason for it in doubts} | possible_harm(plan, view)
     only_revives = all(
-        isinstance(it, RestartService | RestartReplica)
-        and _is_down(it.service, window, view.now_ms)
+        isinstance(it, RestartService | RestartReplica) and is_down(it.service, window, view.now_ms)
         for it in plan.actions
     )
     # Drills inject the same fault into the demo shop again and again.
     if not (only_revives or window.is_rehearsal) and relapsed_incidents(machine, view.incident):
         reasons.add(FAULT_RETURNED)
-    if interrupted_jobs(plan, window) or _was_refused_for_worker(plan, view):
+    if _was_refused_for_worker(plan, view):
         reasons.add(HOLDS_JOB)
     if _rests_on_page_comparison(plan, window, view.now_ms):
         reasons.add(UNUSUAL_PAGE_ONLY)
@@ -182,7 +179,7 @@ def ignores_doubt(plan: RemediationPlan, view: IncidentView) -> bool:
 
 def _rests_on_page_comparison(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether only an unusual page shows the outage. A redesign can look the same."""
-    running = {it.service for it in plan.actions if not _is_down(it.service, window, now_ms)}
+    running = {it.service for it in plan.actions if not is_down(it.service, window, now_ms)}
     outages = [it for it in window.checks.critical(now_ms) if it.is_site_outage]
     proven = (services_behind(it, window) for it in outages if not it.recorded.limit)
     return any(it.recorded.limit for it in outages) and bool(running.difference(*proven))
@@ -192,7 +189,7 @@ def _interrupts_working_routes(plan: RemediationPlan, window: SlidingWindow, now
     """Check whether ``plan`` restarts an exhausted service that still serves most requests."""
     return any(
         isinstance(it, RestartService)
-        and not _is_down(it.service, window, now_ms)
+        and not is_down(it.service, window, now_ms)
         and exhausted_resource(it.service, window, now_ms)
         and _serves_most_requests(it.service, window, now_ms)
         for it in plan.actions
@@ -206,11 +203,6 @@ def _serves_most_requests(service: ServiceName, window: SlidingWindow, now_ms: i
         it.is_site_outage and it.service == service for it in window.checks.critical(now_ms)
     )
     return is_serving and not is_unwell
-
-
-def _is_down(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether the process is dead or halted, so that a restart interrupts nothing."""
-    return bool(window.dead_for(service, now_ms)[0]) or window.is_halted(service, now_ms)
 
 
 def _is_unreached_store(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:

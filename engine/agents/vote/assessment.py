@@ -4,6 +4,7 @@ from engine.agents.detect import detection
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes import repair_planning
 from engine.agents.fixes.changes import justifies_rollback
+from engine.agents.fixes.harm import awaits_start_test
 from engine.agents.fixes.own_reading import unconfirmed_target
 from engine.agents.fixes.plan_doubts import ignores_doubt
 from engine.agents.fixes.plan_limits import is_futile, rests_on_few_clients
@@ -47,6 +48,9 @@ def assess_plan(
             0,
             reason="the plan has expired, or would stay valid for longer than the policy allows",
         )
+    if not plan.approval_reasons and awaits_start_test(plan, window, now_ms):
+        reason = "it has no current test of the service's start"
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0, reason=reason)
     if ignores_doubt(plan, view):
         return PlanJudgement(
             AssessmentVerdict.REJECT,

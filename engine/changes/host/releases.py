@@ -22,6 +22,9 @@ _SHARED_DIRECTORY = re.compile(r"/(?:\w+|home/[^/]+|var/\w+(?<!www)|usr/local(?:
 _LINK_NAME = re.compile(r"(?i)(?:.*[-_.])?(?:current|live|active|latest|release|prod|production)")
 _RELEASES_NAME = re.compile(r"(?i)\.?(?:releases?|versions|deploys|deployments|builds|revisions)")
 _VERSION = re.compile(r"\d[._-]\d|(?:^|[-_])(?:[vr]?\d+|[0-9a-f]{7,40}|blue|green)(?:\.[a-z]+)?$")
+SCHEMA_STATEMENT = r"(alter|create|drop|rename) +(table|index|unique +index)"
+"""A POSIX expression for the SQL with which an application can migrate its database when it starts."""
+_SCHEMA_STATEMENT = re.compile(SCHEMA_STATEMENT, re.IGNORECASE)
 _MIGRATION = re.compile(
     r"(?i)(?:^|/)(?:migrations?|migrate|alembic/versions|db/changelog|flyway|liquibase)/"
     r"(?:.*/)?(?!__init__\.)[^/.][^/]*\.(?:sql|py|rb|php|[cm]?[jt]s|exs|go|java|cs|xml|ya?ml)$"
@@ -50,6 +53,11 @@ def is_release_link(link: str, target: str) -> bool:
         or any(_RELEASES_NAME.fullmatch(it) for it in parent.split("/")[-2:])
         or (_VERSION.search(name) and not name.startswith(("python", "pypy")))
     )
+
+
+def schema_statements(text: str) -> set[str]:
+    """Return the lines of a source file that change a database's schema."""
+    return {line.strip() for line in text.splitlines() if _SCHEMA_STATEMENT.search(line)}
 
 
 def is_migration(path: str) -> bool:

@@ -2,11 +2,32 @@
 
 from collections.abc import Sequence
 
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import listed
 from engine.topology.health import Availability, WorkHealth, WorkKind
 
 LASTING_MS = 8_000
 """A worker that was idle within this time has short jobs, so the actuator can wait for a gap."""
+JOB_CONSUMER = Check(
+    id="redis.job_consumer",
+    title="A service takes entries from a list or a stream",
+    why="Such an entry may be a job, so a restart of the service needs an approval unless its queues are read.",
+    condition="The finding is informational if a client was seen with a command such as BLPOP or XREADGROUP.",
+    unit="",
+    permission="permission to run the Redis command CLIENT LIST",
+    opens_incident=False,
+)
+
+
+def consumer_finding(service: str, broker: str) -> CheckFinding:
+    """Return the finding that ``service`` takes entries from a ``broker``."""
+    return CheckFinding(
+        check=JOB_CONSUMER.id,
+        severity=FindingSeverity.INFO,
+        object=CheckedObject("service", broker),
+        service=service,
+        summary=f"{service} takes entries from a list or a stream in {broker}.",
+    )
 
 
 def queues_of(service: str, work: Sequence[WorkHealth]) -> list[WorkHealth]:

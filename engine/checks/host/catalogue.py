@@ -1,6 +1,17 @@
 """The list of checks of the host and its containers. No I/O."""
 
-from engine.checks.host import clock, disks, dns, leaks, load, memory, processes, services, tables
+from engine.checks.host import (
+    clock,
+    disks,
+    dns,
+    leaks,
+    load,
+    memory,
+    processes,
+    services,
+    starts,
+    tables,
+)
 from engine.checks.model import Check
 
 CHECKS: tuple[Check, ...] = (
@@ -14,4 +25,5 @@ CHECKS: tuple[Check, ...] = (
     *tables.CHECKS,
     *dns.CHECKS,
     *clock.CHECKS,
+    starts.START,
 )

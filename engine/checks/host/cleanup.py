@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from enum import StrEnum
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -59,6 +60,9 @@ class Category(StrEnum):
     JOURNAL = "journal"
 
 
+_RECORDS = (Category.ROTATED_LOGS, Category.JOURNAL)
+
+
 class ListedFile(NamedTuple):
     """A file as it was when it was listed. Files sort oldest first."""
 
@@ -67,6 +71,8 @@ class ListedFile(NamedTuple):
     size_bytes: int
     inode: int = 0
     changed_ns: int = 0
+    is_expiring: bool = False
+    """Whether it is a copy of a log that logrotate is about to delete."""
 
 
 class Listing(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,6 +111,7 @@ class Listing(msgspec.Struct, frozen=True, kw_only=True):
             lines=tuple(lines),
             directory=_printable(directory),
             count=len(self.files),
+            is_expiring=all(file.is_expiring for file in self.files),
         )
 
     def _directory_lines(self) -> list[str]:
@@ -171,7 +178,24 @@ def choose_listings(
     found: Mapping[Category, Iterable[ListedFile]],
     caches: tuple[str, ...] = (),
 ) -> tuple[Listing, ...]:
-    """Select the oldest files that bring a filesystem to its goal, or none if they would not help."""
+    """Select the oldest files that bring a filesystem to its goal, or none if they would not help.
+
+    Logs that their owner still keeps are selected only if caches and expiring copies are not enough.
+    """
+    expendable = {
+        category: [file for file in files if file.is_expiring or category not in _RECORDS]
+        for category, files in found.items()
+    }
+    choose = partial(_choose_listings, disk, growth_bytes_per_s, caches=caches)
+    return choose(expendable) or choose(found)
+
+
+def _choose_listings(
+    disk: Filesystem,
+    growth_bytes_per_s: float,
+    found: Mapping[Category, Iterable[ListedFile]],
+    caches: tuple[str, ...],
+) -> tuple[Listing, ...]:
     total, full_bytes = disk.total_bytes, min(FULL_SHARE * disk.total_bytes, FULL_BYTES)
     roomy = min(GOAL_SHARE * total, 1.5 * PLENTY_BYTES)
     # A slow trend is urgent hours ahead, and a cleanup must take the filesystem out of that range.

@@ -12,6 +12,9 @@ MAX_INCLUDE_DEPTH = 4
 MAX_RETENTION_DAYS = 400
 """A policy that keeps files for longer describes an archive, which is not deleted early."""
 
+SOON_DAYS = 7
+"""A copy is about to expire if it has at most this long left, and at most half of its time."""
+
 _PERIOD_DAYS = {"hourly": 1 / 24, "daily": 1.0, "weekly": 7.0, "monthly": 31.0, "yearly": 366.0}
 _SCRIPTS = frozenset({"prerotate", "postrotate", "firstaction", "lastaction", "preremove"})
 _NOT_PLAIN = frozenset({"mail", "preremove", "shred", "extension", "addextension"})
@@ -61,6 +64,21 @@ class RotationPolicy(NamedTuple):
             number and int(number[1]) >= first and (count < 0 or int(number[1]) < first + count)
         )
 
+    def expires_soon(self, suffix: str, age_days: float) -> bool:
+        """Check whether a copy for which ``expires`` holds is about to be deleted."""
+        options, lifetimes = self.options, list[tuple[float, float]]()
+        if "maxage" in options:
+            lifetimes.append((float(options["maxage"]), age_days))
+        count, period = int(options.get("rotate", 0)), _PERIOD_DAYS.get(options.get("period", ""))
+        # A log that is rotated by its size may keep its copies for any time.
+        if period and count >= 0 and options.keys().isdisjoint(("size", "minsize")):
+            number = None if "dateext" in options else re.match(r"\.(\d+)", suffix)
+            passed = (
+                (int(number[1]) - int(options.get("start", 1))) * period if number else age_days
+            )
+            lifetimes.append((count * period, passed))
+        return any(kept - passed <= min(SOON_DAYS, kept / 2) for kept, passed in lifetimes)
+
     def sources(self, directory: str) -> set[str]:
         """Return the directories whose logs this policy may move to ``directory``."""
         old = posixpath.normpath(self.options.get("olddir", "."))
@@ -79,6 +97,15 @@ def expiring_copy_of(path: str, policies: Sequence[RotationPolicy]) -> str:
                 if policy.covers(log) and next(it for it in policies if it.covers(log)) is policy:
                     return log
     return ""
+
+
+def is_about_to_expire(path: str, age_days: float, policies: Sequence[RotationPolicy]) -> bool:
+    """Check whether ``path`` is a copy of a log that logrotate deletes within ``SOON_DAYS``."""
+    if not (log := expiring_copy_of(path, policies)):
+        return False
+    policy = next(policy for policy in policies if policy.covers(log))
+    suffix = posixpath.basename(path).removeprefix(posixpath.basename(log))
+    return policy.expires_soon(suffix, age_days)
 
 
 def parse_policies(path: str, read: Callable[[str], Iterable[str]]) -> list[RotationPolicy]:

@@ -131,7 +131,7 @@ class Surge(msgspec.Struct, frozen=True, kw_only=True):
     is_harmful: bool
     """Whether the other requests fail or are slow because of this source."""
     is_shared: bool
-    """Whether a client's requests look like those of several users, as a proxy's do."""
+    """Whether a client may stand for several users, as a proxy does. Only one logged user agent rules that out."""
 
 
 class SiteLoad:
@@ -266,6 +266,7 @@ def _surge(source: Source, bins: list[_Bin], now_ms: int, sampled_until_ms: int)
     # A load balancer takes part whenever there are visitors, unlike a client that flooded before.
     visited = [source in it.sources for it in before if it.sources]
     was_always_there = sum(visited) >= max(MIN_VISITED_BINS, 0.75 * len(visited))
+    agents = _sum(bins, source).variants
     return Surge(
         kind=source[0],
         name=source[1],
@@ -274,7 +275,7 @@ def _surge(source: Source, bins: list[_Bin], now_ms: int, sampled_until_ms: int)
         others=others,
         age_ms=now_ms - during[0].start_ms,
         is_harmful=is_harmful,
-        is_shared=len(_sum(bins, source).variants) > 1 or was_always_there,
+        is_shared=len(agents) != 1 or not agents.isdisjoint(_UNKNOWN) or was_always_there,
     )
 
 

@@ -13,7 +13,7 @@ from engine.agents.fixes.plan_doubts import restart_doubt
 from engine.agents.vote.firsthand import RELAYED_ONLY, is_relayed_only
 from engine.changes.verdicts.blame import cited_change
 from engine.checks.work import WORK_CHECK_IDS
-from engine.consensus.cluster.approval_reasons import WAITS_FOR_PEER
+from engine.consensus.cluster.approval_reasons import MAY_NOT_START, WAITS_FOR_PEER
 from engine.consensus.cluster.findings import (
     OrchestratorFinding,
     remedy_for_finding,
@@ -320,7 +320,11 @@ def _with_cause(
     is_explained = cause is not None and not cause.restart_mends
     is_explained |= by_orchestrator is not None or best.kind in _CHANGE_FAULTS
     # A wait for a named address explains a log line about busy workers or timeouts.
-    if doubt is not None and not why_not and (doubt.reason == WAITS_FOR_PEER or not is_explained):
+    if (
+        doubt is not None
+        and not why_not
+        and (doubt.reason in (WAITS_FOR_PEER, MAY_NOT_START) or not is_explained)
+    ):
         why = f"a restart of {_name(best, window)} is unlikely to help, because {doubt.why}"
         return msgspec.structs.replace(alarm, why=why, remedy=doubt.next_step)
     # If a restart has already failed, a cause that a restart would fix is not the explanation.

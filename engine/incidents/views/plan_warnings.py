@@ -5,11 +5,13 @@ from engine.agents.fixes.databases import reading_for
 from engine.agents.fixes.disks import listed_files
 from engine.agents.fixes.floods import blocked_client
 from engine.changes.undo_risks import merged_risks, risk_warning
+from engine.checks.host.starts import StartOutcome
 from engine.checks.sites.walk_causes import SUSPENDED
 from engine.core.types import RemediationPlan, RestartService, RevertChange
 from engine.summary.guarded_phrases import irreversibility_warning
 from engine.summary.phrases import join_with_and
 from engine.symptoms.data_loss import interrupted_jobs, unsaved_data
+from engine.symptoms.start_tests import start_problems
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIGRATION_WARNING = "A database schema changed too and is not reverted, so the earlier version may not work with it."
@@ -46,6 +48,11 @@ def specific_warnings(
         sentences += unsaved_data(plan, window)
         restarted = (it.service for it in plan.actions if isinstance(it, RestartService))
         sentences += (_resume_advice(it, window, now_ms) for it in restarted)
+        sentences += (
+            f"The service may not start again: {problem.why}."
+            for problem in start_problems(plan, window, now_ms)
+            if problem.outcome is not StartOutcome.PENDING
+        )
         sentences += (f"A job may be lost: {it}." for it in interrupted_jobs(plan, window))
     return tuple(dict.fromkeys(filter(None, sentences)))
 

@@ -1,6 +1,7 @@
 """Restart, rollback and scaling of Docker containers and Compose services with ``docker``."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from engine.core.lifecycle import ActionHold
 from engine.core.types import Action, RestartService
@@ -19,8 +20,10 @@ from engine.integrations.docker.state import (
     sharing_network,
     unix_ms,
 )
+from engine.integrations.docker.stops import StopWatch, stopped_meanwhile
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
+from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.tools import ActionRefusedError
 
 __all__ = ["change", "replicas", "restart", "scale"]
@@ -44,8 +47,12 @@ async def change(binding: Docker | Compose, action: Action, effect: ActionContex
     return await release(binding, action.to_release, effect)
 
 
-async def restart(binding: Docker | Compose, effect: ActionContext) -> str:
+async def restart(
+    binding: Docker | Compose, effect: ActionContext, stops: StopWatch | None = None
+) -> str:
     """Restart the service's containers. Return the failure reason, or an empty string.
+
+    With ``stops``, they stay stopped if somebody else stops them meanwhile.
 
     Raises:
         ActionRefusedError: The restart was refused and nothing was changed.
@@ -59,8 +66,15 @@ async def restart(binding: Docker | Compose, effect: ActionContext) -> str:
     await refuse_shared_network(meant)
     effect.begin()
     # Restart by ID, so that a container that was recreated meanwhile is left alone.
-    argv = ("docker", "restart", *(it.id for it in meant))
-    return (await tools.run(argv, restart_timeout_s(meant), effect.begun)).why
+    ids, timeout_s = [it.id for it in meant], restart_timeout_s(meant)
+    if stops is not None:
+        for container in meant:
+            stops.note_own(container)
+        with suppress(StateUnavailableError):  # The containers must not stay down for that.
+            await tools.run(("docker", "stop", *ids), timeout_s, effect.begun)
+            if await stops.has_other_stop(ids):
+                return stopped_meanwhile(meant[0].name.lstrip("/"))
+    return (await tools.run(("docker", "restart", *ids), timeout_s, effect.begun)).why
 
 
 async def refuse_shared_network(containers: Sequence[DockerContainer]) -> None:

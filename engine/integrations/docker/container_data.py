@@ -21,11 +21,6 @@ _SYSTEM_MOUNT = re.compile(
     r"|^/etc/(localtime|timezone|hosts|passwd|group|machine-id|ssl(/.*)?|.*file|.*/conf\.d)$"
 )
 """Other paths below /etc may hold data, because some applications keep their database there."""
-_DATABASE_HOST = re.compile(
-    r"[^=]*=(?:jdbc:)?(?:postgres|postgis|mysql|mariadb|mongodb|mssql|sqlserver)[\w+]*://(?:.*@)?([\w.-]+)"
-    r"|(?:\w*_)?(?:DB|DATABASE|PG|POSTGRES(?:QL|DB)?|MYSQL|MARIADB|MONGO(?:DB)?)_*(?:HOST(?:NAME)?|SERVER|ADDR)=([\w.-]+)",
-    re.IGNORECASE,
-)
 
 
 def anonymous_volumes(container: Json) -> Volumes:
@@ -66,11 +61,6 @@ def has_data_mount(spec: ContainerSpec, anonymous: Iterable[str]) -> bool:
     lasting = (path for path, (kind, _) in mounts_of(spec.definition).items() if kind != "tmpfs")
     writable = {*lasting, *anonymous} - {it.rstrip("/") for it in read_only}
     return any(not (_SCRATCH_VOLUME.search(it) or _SYSTEM_MOUNT.search(it)) for it in writable)
-
-
-def has_external_database(variables: Iterable[str]) -> bool:
-    """Check whether a variable names a database by a domain or an IPv4 address, unlike a container."""
-    return any("." in (it[1] or it[2]) for it in map(_DATABASE_HOST.match, variables) if it)
 
 
 def written_files(differences: str, container: Json) -> list[str]:

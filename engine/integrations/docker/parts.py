@@ -8,14 +8,14 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.changes.observer import ContentFormat, Part
-from engine.changes.undo_risks import DATA_STORE_VERSION, MOUNTS, POSSIBLE_MIGRATION
+from engine.changes.undo_risks import DATA_STORE_VERSION, MOUNTS, POSSIBLE_MIGRATION, RIGHTS
 from engine.core.types import ChangeKind
 from engine.integrations.docker.container_data import (
     Volumes,
     has_data_mount,
-    has_external_database,
     is_data_store,
 )
+from engine.integrations.docker.container_rights import rights_of
 from engine.integrations.docker.spec import (
     COMPOSE_PREFIX,
     ContainerSpec,
@@ -51,7 +51,7 @@ def parts_of(
     short_id = spec.image_id.removeprefix("sha256:")[:ID_DIGITS]
     # A tag can move, so the version also has the commit or the image's ID.
     version = short_id if short_id in name else f"{name} ({revision[:ID_DIGITS] or short_id})"
-    definition = spec.definition
+    definition, mounts = spec.definition, mounts_of(spec.definition)
     settings = {**definition.config, **definition.host, "Networks": definition.networks}
     return (
         Part(
@@ -82,7 +82,10 @@ def parts_of(
                 "json": _json(definition),
                 "volumes": _json(volumes or {}),
             },
-            fingerprints={MOUNTS: _json(mounts)} if (mounts := mounts_of(definition)) else {},
+            fingerprints={
+                MOUNTS: _json(mounts) if mounts else "",
+                RIGHTS: _json(rights_of(definition)),
+            },
         ),
     )
 
@@ -90,11 +93,15 @@ def parts_of(
 def _image_fingerprints(
     spec: ContainerSpec, image: Json, volumes: Mapping[str, Volumes]
 ) -> dict[str, str]:
+    found: dict[str, str] = {}
+    user = (image.get("Config") or {}).get("User")
+    if user and "User" not in spec.definition.config:
+        found[RIGHTS] = user
     if is_data_store(spec, image):
-        return {DATA_STORE_VERSION: spec.image_id}
-    anonymous = (path for it in volumes.values() for path in it)
-    has_data = has_data_mount(spec, anonymous) or has_external_database(spec.variables)
-    return {POSSIBLE_MIGRATION: spec.image_id} if has_data else {}
+        found[DATA_STORE_VERSION] = spec.image_id
+    elif has_data_mount(spec, (path for own in volumes.values() for path in own)):
+        found[POSSIBLE_MIGRATION] = spec.image_id
+    return found
 
 
 def with_parts(spec: ContainerSpec, parts: Iterable[Part]) -> ContainerSpec:

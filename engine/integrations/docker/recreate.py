@@ -51,6 +51,7 @@ from engine.integrations.docker.state import (
     matching_container_ids,
     sharing_network,
 )
+from engine.integrations.docker.stops import StopWatch, stopped_meanwhile
 from engine.integrations.docker.swap import Successor, SwapResult, deployed_meanwhile, swap
 from engine.integrations.docker.writable_layer import (
     COPY_TIMEOUT_S,
@@ -184,17 +185,22 @@ async def _check_mounts_and_networks(spec: ContainerSpec, wanted: ContainerSpec)
 
 
 async def replace_containers(
-    replicas: Sequence[Replica], wanted: ContainerSpec, context: ActionContext
+    replicas: Sequence[Replica],
+    wanted: ContainerSpec,
+    context: ActionContext,
+    stops: StopWatch | None = None,
 ) -> str:
     """Replace each replica by a container of ``wanted``. Return why that failed, or an empty string.
 
     Failing replicas are replaced first. If a new container cannot be started, its predecessor is
-    started again and the remaining replicas stay as they are. They also stay if somebody deploys.
+    started again and the remaining replicas stay as they are. They also stay if somebody deploys or
+    stops the service.
 
     Raises:
         ActionRefusedError: The container that an earlier undo kept cannot be saved.
         StateUnavailableError: Docker does not respond.
     """
+    stops = stops or StopWatch()
     waiting = sorted(replicas, key=lambda it: (it.container.is_serving, -_number(it.container)))
     for replica in waiting:
         if PROJECT not in replica.container.labels:
@@ -203,7 +209,7 @@ async def replace_containers(
     deadline = time.monotonic() + MAX_READY_WAIT_S
     known = {each for it in waiting for each in (it.container.id, *it.known_ids)}
     while waiting:
-        step = _Replacement(waiting.pop(0), wanted, known, context)
+        step = _Replacement(waiting.pop(0), wanted, known, context, stops)
         result = await step.run()
         if result.failure:
             return result.failure
@@ -245,10 +251,16 @@ class _Replacement:
     """
 
     def __init__(
-        self, replica: Replica, wanted: ContainerSpec, known: set[str], context: ActionContext
+        self,
+        replica: Replica,
+        wanted: ContainerSpec,
+        known: set[str],
+        context: ActionContext,
+        stops: StopWatch,
     ) -> None:
         self._replica, self._old = replica, replica.container
         self._wanted, self._known, self._context = wanted, known, context
+        self._stops, self._is_stopped = stops, False
         self._stop_s = SWAP_TIMEOUT_S + max(0, self._old.config.stop_timeout or 0)
         self.name, self.new = name_of(replica.inspected), Successor()
 
@@ -258,6 +270,8 @@ class _Replacement:
         present = await self._containers()
         if self._old.id not in present or present.keys() - self._known:
             return deployed
+        if await self._stops.has_other_stop(self._known):
+            return SwapResult(stopped_meanwhile(self.name))
         if rejection:
             return SwapResult(f"{self.name} was not replaced: {rejection}")
         timeout_s = self._stop_s + 4 * (COPY_TIMEOUT_S + SWAP_TIMEOUT_S)
@@ -265,6 +279,8 @@ class _Replacement:
             result = await swap(self._old, self.name, self._prepare, timeout_s, self._context)
         except ActionRefusedError as error:
             return SwapResult(f"{self.name} was not replaced: {error}")
+        if self._is_stopped:
+            return SwapResult(stopped_meanwhile(self.name))
         return result if self.new.id or result.failure else deployed
 
     async def _try_creation(self) -> str:
@@ -279,14 +295,18 @@ class _Replacement:
         return trial.message
 
     async def _prepare(self, temporary_name: str) -> Successor:
-        """Stop and save the container, and return its successor, which is empty after a deployment."""
+        """Stop and save the container, and return its successor, which is empty after a deployment or a stop."""
         replica, wanted = self._replica, self._wanted
+        self._stops.note_own(self._old)
         why = (await tools.run(("docker", "stop", self._old.id), self._stop_s)).why
         if why and await inspect_containers((self._old.id,)):
             raise ActionRefusedError(why)
         needs_commit = not why and PROJECT in self._old.labels and not await self._save()
         is_named = (await inspect_image(wanted.image_name) or {}).get("Id") == wanted.image_id
         if await self._yield_to_deployment():
+            return Successor()
+        self._is_stopped = await self._stops.has_other_stop(self._known)
+        if self._is_stopped:
             return Successor()
         image = wanted.image_name if is_named else wanted.image_id
         requests = creation(

@@ -31,6 +31,7 @@ from engine.integrations.docker.recreate import (
 from engine.integrations.docker.source_lines import project_files, reminder
 from engine.integrations.docker.spec import ContainerSpec, name_of
 from engine.integrations.docker.state import ID_DIGITS
+from engine.integrations.docker.stops import StopWatch
 from engine.integrations.docker.validators import validation_command
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
@@ -94,16 +95,16 @@ class ContainerRestorer(Restorer):
         self, service: str, changes: Sequence[PartChange], context: ActionContext
     ) -> str:
         """Validate the restored files, recreate or restart the containers, and start waiting dependents."""
-        undo = await self._plan(service, changes)
+        stops, undo = StopWatch(), await self._plan(service, changes)
         if undo.has_files:
             await _validate(undo.newest, undo.wanted)
         if not isinstance(undo.binding, Compose):
-            return await _activate(undo, context)
+            return await _activate(undo, context, stops)
         try:
             before = await project_containers(undo.binding.project)
         except StateUnavailableError:
-            return await _activate(undo, context)
-        failure = await _activate(undo, context)
+            return await _activate(undo, context, stops)
+        failure = await _activate(undo, context, stops)
         if not failure and (left := await start_dependents(undo.binding, before)):
             context.remind(left)
         return failure
@@ -130,10 +131,10 @@ class ContainerRestorer(Restorer):
         return _Undo(binding, replicas[-1], wanted, outdated, has_files)
 
 
-async def _activate(undo: _Undo, context: ActionContext) -> str:
+async def _activate(undo: _Undo, context: ActionContext, stops: StopWatch) -> str:
     if undo.outdated:
-        return await replace_containers(undo.outdated, undo.wanted, context)
-    return await restart(undo.binding, context) if undo.has_files else ""
+        return await replace_containers(undo.outdated, undo.wanted, context, stops)
+    return await restart(undo.binding, context, stops) if undo.has_files else ""
 
 
 def _with_volumes(replica: Replica, wanted: ContainerSpec, saved: Mapping[str, Volumes]) -> Replica:

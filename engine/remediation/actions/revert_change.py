@@ -125,6 +125,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                 context.begin()
                 await _to_end(path.apply)
             return ""
+        was_stopped = self._reader.is_stopped(action.service) and not self._is_reversal(action)
         async with self._one_undo:
             changes = await self._changes(action)
             copies = directory_for_copies(self._copies_dir, context.order)
@@ -141,7 +142,9 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
             async with self._states.reverting(action.service) as reminders:
                 context = _reminding(context, reminders)
                 context.begin()
-                return await self._continue(action, changes, journal, context)
+                return await self._continue(
+                    action, changes, journal, context, was_stopped=was_stopped
+                )
 
     async def resume(self, action: RevertChange, context: ActionContext) -> str:
         """Finish or reverse an interrupted undo, according to its journal and the present state."""
@@ -189,7 +192,10 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         changes: Sequence[PartChange],
         journal: UndoJournal,
         context: ActionContext,
+        *,
+        was_stopped: bool = False,
     ) -> str:
+        """Restore, validate and activate. An undo starts a stopped service only if it ``was_stopped`` before."""
         may_be_active = journal.phase is Phase.ACTIVATING
         try:
             if not may_be_active:
@@ -200,6 +206,9 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                 await _to_end(apply_steps, journal.steps)
                 binding = self._bindings.get(action.service)
                 await _to_end(validate, changes, parts, VALIDATION_TIMEOUT_S, binding)
+                await self._reader.look(action.service)
+                if self._reader.is_stopped(action.service) and not was_stopped:
+                    raise ActionRefusedError("somebody has stopped the service, so the undo ended")
                 journal.enter(Phase.ACTIVATING)
             failure = await self._activate(action, changes, context)
         except ActionRefusedError as error:

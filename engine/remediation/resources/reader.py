@@ -94,6 +94,7 @@ class ServiceStateReader:
         self._containers: dict[str, tuple[tuple[str, int], ...]] = {}
         self._revisions: dict[str, str] = {}
         self._holds: dict[str, ActionHold] = {}
+        self._is_stopped: dict[str, bool] = {}
         self._ours: set[str] = set()
         self._runs = {name: list[PastInstance]() for name in bindings}
         self._together = polling_groups(bindings)
@@ -249,6 +250,10 @@ class ServiceStateReader:
         finally:
             self._ours.discard(service)
 
+    def is_stopped(self, service: str) -> bool:
+        """Check whether the last poll showed a deliberate stop, even one during an action of the swarm."""
+        return self._is_stopped.get(service, False)
+
     def names_runs(self, service: str) -> bool:
         """Check whether different process instances of ``service`` can be told apart."""
         known = self._known.get(service)
@@ -284,6 +289,9 @@ class ServiceStateReader:
         self._containers[service] = seen.containers or tuple(("", it) for it in seen.processes)
         self._revisions[service] = seen.revision
         self._holds[service] = seen.hold
+        self._is_stopped[service] = seen.phase is OrchestratorPhase.STOPPING or (
+            seen.on_purpose and not seen.alive
+        )
         if seen.alive and seen.pid:
             runs = self._runs[service]
             if runs and runs[-1].pid == seen.pid:

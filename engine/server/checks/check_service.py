@@ -24,6 +24,7 @@ from engine.remediation.resources.bindings import in_cloud
 from engine.server.checks.fleet_hosts import FleetHosts
 from engine.server.delivery.check_socket import has_checks, has_machine_checks, serve_check_socket
 from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
+from engine.server.walks.start_collector import StartCollector
 from engine.server.walks.walk_collector import MachineState, WalkCollector
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.builder import known_connections
@@ -97,6 +98,7 @@ async def run_checks(
                 if targets and settings.checks.map
                 else ()
             )
+            yield from [StartCollector(machine_state)] if targets else ()
             work = work_collectors(
                 walked, lambda: scheduler.report, paths.actuator / STATE_DIRECTORY
             )

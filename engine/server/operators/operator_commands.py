@@ -15,6 +15,7 @@ from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.next_epoch import RETRY_HINT
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine.authority import AuthorKind, author_kind_of, may_sign
+from engine.consensus.state_machine.rollouts import active_drains, draining_attempt
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
 from engine.core.interfaces import Bus
@@ -26,6 +27,7 @@ from engine.core.types import (
     AuthorId,
     AutomationFrozen,
     AutomationUnfrozen,
+    IncidentClosedManually,
     InvitationAccepted,
     NodeJoined,
     OperatorRole,
@@ -146,7 +148,7 @@ class OperatorCommandRouter:
             key, Domain.SUBMISSION, signed.payload, signed.signature
         ):
             return CommandReply(command.id, accepted=False, reason=Rejection.UNSIGNED.value)
-        if why := self._why_no_guest(submission):
+        if why := self._why_no_guest(submission) or self._why_stays_open(submission):
             return CommandReply(command.id, accepted=False, reason=why)
         if not _matches_shown_plan(command, submission):
             return CommandReply(
@@ -206,6 +208,19 @@ class OperatorCommandRouter:
                 )
             case _:
                 return ""
+
+    def _why_stays_open(self, submission: Submission) -> str:
+        """Return why an incident must not be closed by hand, or "". A closed one can undo nothing."""
+        for operation in submission.operations:
+            if not isinstance(operation, IncidentClosedManually):
+                continue
+            incident = self._replay.council.incidents.get(operation.incident)
+            if incident is not None and (attempt := draining_attempt(incident)) is not None:
+                return (
+                    f"{active_drains(attempt)[0].service} would stay out of rotation. Undo the fix "
+                    "first, or put the server back yourself, after which the incident closes"
+                )
+        return ""
 
     async def _ask_actuator(self, submission: Submission, payload: bytes) -> SocketReply:
         """Send a freeze or unfreeze to the actuator and return its reply.

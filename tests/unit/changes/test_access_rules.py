@@ -9,7 +9,7 @@ from engine.changes.access_rules import lifts_restriction
 from engine.changes.observer import Part, WriteAccess
 from engine.changes.read.files import FileContent, FileReader
 from engine.changes.read.host.writers import ServiceWriters
-from engine.changes.undo_risks import ACCESS_RULE, SERVICE_DATA, undo_risks
+from engine.changes.undo_risks import ACCESS_RULE, DATA_LOCATION, SERVICE_DATA, undo_risks
 from engine.core.types import ChangeKind
 from engine.host.users import User
 
@@ -111,11 +111,10 @@ def test_the_undo_of_a_restriction_needs_approval(file, before, after):
         ("local all all peer\n%s", "", "host all all 10.0.0.0/8 md5"),
         (UNIT % "ExecStart=/bin/gunicorn --bind 127.0.0.1:%s app", "8000", "8001"),
         (UNIT, "", "MemoryMax=10M"),
-        (UNIT, "User=shop", "User=shp"),
     ],
 )
-def test_an_ordinary_edit_needs_none(file, before, after):
-    assert not undo_risks(part(file % after), part(file % before))
+def test_an_ordinary_edit_lifts_no_restriction(file, before, after):
+    assert set(undo_risks(part(file % after), part(file % before))) <= {DATA_LOCATION}
 
 
 def test_a_new_file_with_a_restriction_is_not_deleted_without_approval():

@@ -141,7 +141,7 @@ def test_a_message_hides_what_a_diff_hides(template):
 def test_removing_a_new_password_needs_approval(template):
     added = version(template, "swordfish")
     assert removes_credential(added, part("", form_of(template)))
-    assert undo_risks(added, None) == (WEAKER_PROTECTION,)
+    assert WEAKER_PROTECTION in undo_risks(added, None)
     assert not removes_credential(added, version(template, "plumtree"))
 
 

@@ -9,7 +9,7 @@ import msgspec
 
 from engine.changes.access.git import Git
 from engine.changes.host.references import absolute
-from engine.changes.host.releases import describe_files, is_migration
+from engine.changes.host.releases import SCHEMA_STATEMENT, describe_files, is_migration
 from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.host import files as host_files
 
@@ -89,10 +89,14 @@ def describe_range(checkout: str, old: str, new: str) -> CommitRange:
     ]
     # After a step back, the author of the older commit has not made the change.
     is_forward = any(it.startswith("new") for it in commits)
+    search = ("-r", "--name-only", "--no-textconv", "--regexp-ignore-case", f"-G{SCHEMA_STATEMENT}")
+    has_migration = any(status == "added" and is_migration(path) for status, path in files) or (
+        is_forward and bool(_git(checkout, "diff-tree", *search, old, new))
+    )
     return CommitRange(
         author=_git(checkout, "log", "-1", "--format=%an", new).strip() if is_forward else "",
         details="\n".join([*commits, describe_files(files)]) if commits else "",
-        has_migration=any(status == "added" and is_migration(path) for status, path in files),
+        has_migration=has_migration,
     )
 
 

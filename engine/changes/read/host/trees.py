@@ -8,7 +8,12 @@ from contextlib import suppress
 
 import msgspec
 
-from engine.changes.host.releases import GENERATED_DIRECTORIES, describe_files, is_migration
+from engine.changes.host.releases import (
+    GENERATED_DIRECTORIES,
+    describe_files,
+    is_migration,
+    schema_statements,
+)
 from engine.checks.host.read import proc
 from engine.host import files as host_files
 
@@ -68,12 +73,24 @@ def compare_releases(old: str, new: str) -> tuple[str, bool]:
             with suppress(OSError):
                 if not filecmp.cmp(f"{old}/{path}", f"{new}/{path}", shallow=False):
                     files.append(("changed", path))
+    has_migration = has_migration or _adds_schema_statement(old, new, files)
     revisions = [
         f"{name}: {_first_line(old, name)} -> {_first_line(new, name)}"
         for name in _REVISION_FILES
         if ("changed", name) in files
     ]
     return "\n".join([*revisions, describe_files(files, is_complete=is_complete)]), has_migration
+
+
+def _adds_schema_statement(old: str, new: str, files: list[tuple[str, str]]) -> bool:
+    deadline = time.monotonic() + COMPARE_S
+    for _, path in files:
+        if time.monotonic() > deadline:
+            break
+        found = schema_statements(proc.read_regular(f"{new}/{path}"))
+        if found and found - schema_statements(proc.read_regular(f"{old}/{path}")):
+            return True
+    return False
 
 
 def _lacks(root: str, tree: Tree, path: str) -> bool:

@@ -29,7 +29,7 @@ from engine.checks.host.read.safe_files import (
     open_directory,
     open_unused,
 )
-from engine.checks.host.rotation import RotationPolicy, expiring_copy_of
+from engine.checks.host.rotation import RotationPolicy, expiring_copy_of, is_about_to_expire
 from engine.host import files as host_files
 from engine.host.effects import ProgramTest
 from engine.host.local import HOST
@@ -142,7 +142,7 @@ class CleanupFinder:
         allowed, policies = self._allowed, read_policies(self._allowed.logrotate)
         before_ns = (context.now_ms - MIN_AGE_MS) * 1_000_000
         logs = (
-            it
+            it._replace(is_expiring=is_about_to_expire(it.path, _age_days(it, context), policies))
             for root, it in _walk((*allowed.logs, *_log_directories(context)), mount)
             if cleanup.is_rotated_log(it.path.removeprefix(root))
             if _will_expire(it, policies) and _is_free(it, is_log=True)
@@ -234,6 +234,10 @@ def _will_expire(file: ListedFile, policies: Sequence[RotationPolicy]) -> bool:
         log = expiring_copy_of(file.path, policies)
         return bool(log) and stat.S_ISREG(host_files.status(log, follow=False).st_mode)
     return False
+
+
+def _age_days(file: ListedFile, context: CheckContext) -> float:
+    return (context.now_ms - file.modified_ns / 1_000_000) / 86_400_000
 
 
 def _may_be_current(file: ListedFile, now_ms: int) -> bool:

@@ -41,7 +41,8 @@ def listed_file(path: str, status: os.stat_result) -> ListedFile:
 
 def is_unchanged(file: ListedFile, status: os.stat_result) -> bool:
     """Check whether ``status`` shows the listed file. Its allocated size may change by itself."""
-    return listed_file(file.path, status)._replace(size_bytes=file.size_bytes) == file
+    found = listed_file(file.path, status)
+    return found._replace(size_bytes=file.size_bytes, is_expiring=file.is_expiring) == file
 
 
 @contextmanager

@@ -1,5 +1,6 @@
 """Reads ECS services, with their deployments and task definitions."""
 
+import json
 import re
 from collections.abc import Iterator, Sequence
 
@@ -30,6 +31,30 @@ from engine.integrations.aws.resources.variables import variables_setting
 MAX_SERVICES_PER_CALL, MAX_TASKS_PER_CALL = 10, 100
 TASK_DEFINITION, DESIRED_COUNT = "Task definition", "Desired count"
 _ROLES = ("taskRoleArn", "executionRoleArn")
+_HARMLESS_FIELDS = frozenset(
+    {
+        *("taskDefinitionArn", "family", "revision", "status", "registeredAt", "registeredBy"),
+        *("deregisteredAt", "compatibilities", "requiresCompatibilities", "requiresAttributes"),
+        *(
+            "containerDefinitions",
+            "cpu",
+            "memory",
+            "memoryReservation",
+            "ephemeralStorage",
+            "ulimits",
+        ),
+        *(
+            "runtimePlatform",
+            "image",
+            "environment",
+            "healthCheck",
+            "logConfiguration",
+            "essential",
+        ),
+        *("dependsOn", "startTimeout", "stopTimeout", "restartPolicy", "versionConsistency"),
+    }
+)
+"""The fields that an undo may change without approval. The variables are judged as a part of their own."""
 _FIXED_IMAGE = re.compile(r":(\d+$|.*([0-9a-f]{7}|\d\.\d+\.\d))")
 """A build number, a digest, a commit or a full version."""
 
@@ -212,10 +237,10 @@ def _release(key: Key, service: Json, arn: str, described: Json) -> Setting:
         content="\n".join(lines),
         calls=(update_call(key, taskDefinition=last_part(arn)),) if is_own else (),
         is_restorable=is_own,
-        # The earlier secret may have been replaced because it has leaked, and a role because it was too wide.
-        sensitive=" ".join(
-            sorted(it["valueFrom"] for each in containers for it in each.get("secrets", ()))
-            + [definition.get(it, "") for it in _ROLES]
+        sensitive=json.dumps(
+            [_sensitive_fields(each) for each in (definition, *containers)],
+            sort_keys=True,
+            default=str,
         ),
         # The new release may have migrated the data in a lasting volume.
         needs_approval=any(value for it in volumes for name, value in it.items() if name != "name"),
@@ -224,6 +249,16 @@ def _release(key: Key, service: Json, arn: str, described: Json) -> Setting:
             ("UpdateService",), last_part(key.name), "taskDefinition", key.name.partition("/")[0]
         ),
     )
+
+
+def _sensitive_fields(described: Json) -> Json:
+    """Return the fields of a task or container definition that may hold a secret, a right or a data store."""
+    found = {
+        name: value for name, value in described.items() if value and name not in _HARMLESS_FIELDS
+    }
+    if "secrets" in found:
+        found["secrets"] = sorted(secret["valueFrom"] for secret in found["secrets"])
+    return found
 
 
 def _network(key: Key, network: Json) -> Iterator[Setting]:

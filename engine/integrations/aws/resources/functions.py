@@ -135,6 +135,10 @@ def _access(function: Json) -> Json:
     return {"Role": function.get("Role", ""), "VpcConfig": ids}
 
 
+def _file_systems(function: Json) -> Json:
+    return {"FileSystemConfigs": mounts} if (mounts := function.get("FileSystemConfigs")) else {}
+
+
 def _code_name(function: Json) -> str:
     return "code-" + "".join(filter(str.isalnum, function.get("CodeSha256", "")))[:8]
 
@@ -179,8 +183,9 @@ def _alias_setting(name: str, alias: Json, version: Json, *, needs_approval: boo
         value=f"{name}:{alias['FunctionVersion']}",
         calls=(Call("lambda:UpdateAlias", target),),
         is_restorable=True,
-        needs_approval=needs_approval,
-        sensitive=json.dumps(_access(version)),
+        # The new version may have migrated the data in a mounted file system.
+        needs_approval=needs_approval or bool(version.get("FileSystemConfigs")),
+        sensitive=json.dumps(_access(version) | _file_systems(version)),
         trail=TrailQuery(("UpdateAlias20150331",), name),
     )
 

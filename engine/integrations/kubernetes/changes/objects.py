@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from engine.changes.observer import ContentFormat, Part
+from engine.changes.undo_risks import MOUNTS, POSSIBLE_MIGRATION, RIGHTS
 from engine.core.types import ChangeKind
 from engine.integrations.kubernetes.diagnosis.state import unix_ms
 from engine.integrations.kubernetes.patches import OWN_FIELD_MANAGER
@@ -30,6 +31,32 @@ _ASSIGNED_FIELDS = frozenset(
     {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy", "healthCheckNodePort"}
 )
 """The fields of a Service that the cluster assigns."""
+_GRANTS_NOTHING = frozenset(
+    {
+        *(
+            "image",
+            "imagePullPolicy",
+            "imagePullSecrets",
+            "command",
+            "args",
+            "workingDir",
+            "env",
+            "envFrom",
+        ),
+        *("resources", "livenessProbe", "readinessProbe", "startupProbe", "lifecycle", "ports"),
+        *("terminationGracePeriodSeconds", "terminationMessagePath", "terminationMessagePolicy"),
+        *(
+            "nodeSelector",
+            "affinity",
+            "tolerations",
+            "topologySpreadConstraints",
+            "priorityClassName",
+        ),
+        *("volumes", "volumeMounts", "selector", "sessionAffinity", "containers", "initContainers"),
+    }
+)
+"""The fields of a pod, a container or a Service that give it no right and no client."""
+_SCRATCH_VOLUMES = frozenset({"configMap", "secret", "projected", "downwardAPI", "emptyDir"})
 _REFERENCES = {
     "configMap": "ConfigMap",
     "configMapRef": "ConfigMap",
@@ -120,10 +147,16 @@ def workload_parts(service: str, workload: RawObject) -> list[Part]:
     images = "".join(f"{it['name']}: {it.get('image', '')}\n" for it in containers)
     names = (str(it.get("image", "")).rpartition("/")[2] for it in containers)
     version = ", ".join(dict.fromkeys(re.sub(r"(@sha256:\w{12})\w+", r"\1", it) for it in names))
-    replace = msgspec.structs.replace
+    replace, mounts = msgspec.structs.replace, _lasting_mounts(workload)
+    may_migrate = any(not mount.get("readOnly") for mount, _ in mounts)
     return [
         replace(
-            common, kind=ChangeKind.RELEASE, name=IMAGE, content=images.encode(), version=version
+            common,
+            kind=ChangeKind.RELEASE,
+            name=IMAGE,
+            content=images.encode(),
+            version=version,
+            fingerprints={POSSIBLE_MIGRATION: images} if may_migrate else {},
         ),
         replace(
             common,
@@ -131,8 +164,54 @@ def workload_parts(service: str, workload: RawObject) -> list[Part]:
             content="".join(_variables(containers)).encode(),
             format=ContentFormat.VARIABLES,
         ),
-        common,
+        replace(
+            common,
+            fingerprints={
+                MOUNTS: digest_text(mounts) if mounts else "",
+                RIGHTS: digest_text(_pod_rights(workload)),
+            },
+        ),
     ]
+
+
+def _lasting_mounts(workload: RawObject) -> list[tuple[RawObject, RawObject]]:
+    """Return each mount that outlasts a pod, with its volume. A StatefulSet's claim has an empty one."""
+    listed = field(pod_template(workload), "spec", "volumes") or ()
+    volumes = {volume.get("name"): volume for volume in listed}
+    found = []
+    for container in containers_of(workload):
+        for mount in container.get("volumeMounts") or ():
+            volume = volumes.get(mount.get("name"), {})
+            if _SCRATCH_VOLUMES.isdisjoint(volume):
+                found.append((mount, volume))
+    return found
+
+
+def _pod_rights(workload: RawObject) -> list[object]:
+    template = pod_template(workload)
+    found: list[object] = [_rights(template.get("spec") or {})]
+    for container in containers_of(workload):
+        host_ports = [
+            port["hostPort"] for port in container.get("ports") or () if "hostPort" in port
+        ]
+        found += (_rights(container), host_ports)
+    return found
+
+
+def _rights(spec: RawObject) -> RawObject:
+    return {name: value for name, value in spec.items() if value and name not in _GRANTS_NOTHING}
+
+
+def _reach(raw: RawObject) -> str:
+    """Return a digest of who can reach the pods through a Service or an Ingress."""
+    spec = {k: v for k, v in (raw.get("spec") or {}).items() if k not in _ASSIGNED_FIELDS}
+    is_internal = spec.get("type", "ClusterIP") == "ClusterIP"
+    ports = [] if is_internal else [port.get("port") for port in spec.get("ports") or ()]
+    spec["rules"] = [
+        (rule.get("host"), [path.get("path") for path in field(rule, "http", "paths") or ()])
+        for rule in spec.get("rules") or ()
+    ]
+    return digest_text((_rights(spec), ports, _annotations(raw)))
 
 
 def object_part(service: str, raw: RawObject) -> Part:
@@ -154,6 +233,7 @@ def object_part(service: str, raw: RawObject) -> Part:
         format=ContentFormat.SECRET if kind == "Secret" else ContentFormat.TEXT,
         author=author,
         changed_ms=changed_ms,
+        fingerprints={RIGHTS: _reach(raw)} if kind in ("Service", "Ingress") else {},
     )
 
 

@@ -1,0 +1,82 @@
+"""The reasons for which a fix is not known to be harmless, even if the diagnosis is right. No I/O."""
+
+from engine.agents.fixes.changes import rollback_risks
+from engine.agents.fixes.disks import cleanup_of
+from engine.agents.fixes.remedy import IncidentView
+from engine.checks.host.starts import StartOutcome
+from engine.consensus.cluster.action_guards import stops_process
+from engine.consensus.cluster.approval_reasons import (
+    DELETES_RECORDS,
+    HOLDS_JOB,
+    LOADS_EDIT,
+    MAY_NOT_START,
+    SESSION_STATE,
+    WAS_STOPPED,
+)
+from engine.core.types import (
+    ChangeKind,
+    CloseIdleConnections,
+    FreeDiskSpace,
+    RemediationPlan,
+    Repair,
+    RevertChange,
+    RollBack,
+)
+from engine.symptoms.data_loss import interrupted_jobs
+from engine.symptoms.start_tests import is_down, start_problem, start_problems
+from engine.symptoms.suppression import is_stopped
+from engine.telemetry.sliding_window import SlidingWindow
+
+
+def possible_harm(plan: RemediationPlan, view: IncidentView) -> set[str]:
+    """Return the ids of the reasons for which ``plan`` needs an approval."""
+    window, now_ms = view.window, view.now_ms
+    reasons = {HOLDS_JOB} if interrupted_jobs(plan, window) else set[str]()
+    for action in plan.actions:
+        if isinstance(action, CloseIdleConnections):
+            reasons.add(SESSION_STATE)
+        elif isinstance(action, FreeDiskSpace):
+            cleanup = cleanup_of(action, window, now_ms)
+            if cleanup is not None and not cleanup.is_expendable:
+                reasons.add(DELETES_RECORDS)
+        elif isinstance(action, RollBack):
+            reasons.update(rollback_risks(action.service, view))
+        if not stops_process(action):
+            continue
+        if is_stopped(window, action.service) and not _is_restart(action):
+            reasons.add(WAS_STOPPED)
+        problem = start_problem(action.service, window, now_ms)
+        # An undo replaces the configuration, and tests the restored one itself.
+        if problem and (_is_restart(action) or problem.outcome is not StartOutcome.CONFIGURATION):
+            reasons.add(MAY_NOT_START)
+        if _is_restart(action) and _loads_edit(action, window, now_ms):
+            reasons.add(LOADS_EDIT)
+    return reasons
+
+
+def cannot_start(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether ``plan`` restarts a running service whose start would fail."""
+    restarted = (action.service for action in plan.actions if _is_restart(action))
+    problems = (start_problem(service, window, now_ms) for service in restarted)
+    return any(problem and problem.is_certain for problem in problems)
+
+
+def awaits_start_test(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether the test of a service that ``plan`` may stop has no result yet."""
+    problems = start_problems(plan, window, now_ms)
+    return any(problem.outcome is StartOutcome.PENDING for problem in problems)
+
+
+def _is_restart(action: Repair) -> bool:
+    return stops_process(action) and not isinstance(action, RevertChange | RollBack)
+
+
+def _loads_edit(action: Repair, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether a running service has a change that only its next start loads."""
+    newest = {
+        (change.record.kind, change.name): change
+        for change in window.changes.of(action.service)
+        if change.record.kind is not ChangeKind.CERTIFICATE
+    }
+    is_pending = any(not change.loaded_ms for change in newest.values())
+    return is_pending and not is_down(action.service, window, now_ms)

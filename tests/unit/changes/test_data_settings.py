@@ -1,0 +1,196 @@
+"""An undo asks first unless it is known to leave the data and the rights of a service as they are."""
+
+import pytest
+
+from engine.changes.data_settings import NamedDatabase, named_database
+from engine.changes.observer import ContentFormat, Part
+from engine.changes.read.host.trees import compare_releases
+from engine.changes.undo_risks import (
+    DATA_LOCATION,
+    MOUNTS,
+    POSSIBLE_MIGRATION,
+    RIGHTS,
+    undo_risks,
+)
+from engine.core.types import ChangeKind
+from engine.integrations.docker.parts import parts_of
+from engine.integrations.docker.spec import ContainerSpec, Definition
+from engine.integrations.kubernetes.changes.objects import object_part, workload_parts
+
+
+def part(name, text):
+    kinds = {"env": ChangeKind.ENVIRONMENT, "service": ChangeKind.UNIT}
+    kind = kinds.get(name.rpartition(".")[2], ChangeKind.CONFIG)
+    form = ContentFormat.VARIABLES if kind is ChangeKind.ENVIRONMENT else ContentFormat.TEXT
+    return Part(service="crm", kind=kind, name=name, content=f"{text}\n".encode(), format=form)
+
+
+def risks(name, saved, current):
+    return undo_risks(part(name, current), part(name, saved))
+
+
+@pytest.mark.parametrize(
+    ("name", "saved", "current"),
+    [
+        (".env", "PGDATABASE=crm", "PGDATABASE=leads"),
+        (".env", "DB_PORT=5432", "DB_PORT=5433"),
+        (".env", "REDIS_DB=0", "REDIS_DB=4"),
+        (".env", "INVOICES_BUCKET=old", "INVOICES_BUCKET=new"),
+        (".env", "USE_S3=false", "USE_S3=true"),
+        (".env", "RAILS_ENV=staging", "RAILS_ENV=production"),
+        (".env", "ABLAGE=/mnt/a", "ABLAGE=/mnt/b"),
+        (".env", "LEADS=leads_v1", "LEADS=leads_v2"),
+        (".env", "LOG_DB=a", "LOG_DB=b"),
+        (".env", "", "export SEARCH=http://10.0.0.7:9200"),
+        ("crm.yml", "database:\n  name: crm", "database:\n  name: leads"),
+        ("crm.yml", "database:\n  port: 5432", "database:\n  port: 5433"),
+        ("crm.yml", "seeds:\n- a.test:7000", "seeds:\n- b.test:7000"),
+        ("crm.yml", "main:\n  db: a\ncopy:\n  db: b", "main:\n  db: b\ncopy:\n  db: a"),
+        ("crm.json", '{"store": "one"}', '{"store": "two"}'),
+        ("wp-config.php", "define('DB_NAME', 'blog');", "define('DB_NAME', 'news');"),
+        ("my.cnf", "[mysqld]\ndatadir = /a", "[mysqld]\ndatadir = /b"),
+        ("pgbouncer.ini", "[databases]\ncrm = host=a", "[databases]\ncrm = host=b"),
+        ("crm.service", "[Service]\nEnvironment=DB_HOST=a", "[Service]\nEnvironment=DB_HOST=b"),
+        ("crm.service", "Environment=MAX_JOBS=1 DB=a", "Environment=MAX_JOBS=1 DB=b"),
+        ("crm.service", "ExecStart=/bin/crm --db one", "ExecStart=/bin/crm --db two"),
+        ("crm.service", "ExecStart=/bin/crm /srv/a", "ExecStart=/bin/crm /srv/b"),
+        ("/etc/haproxy/haproxy.cfg", "server pg 10.0.0.1:5432", "server pg 10.0.0.2:5432"),
+        ("/etc/nginx/crm", "fastcgi_param DB_NAME a;", "fastcgi_param DB_NAME b;"),
+    ],
+)
+def test_an_edit_that_may_move_the_data_is_undone_only_with_approval(name, saved, current):
+    assert DATA_LOCATION in risks(name, saved, current)
+    assert DATA_LOCATION in risks(name, current, saved)
+
+
+@pytest.mark.parametrize(
+    ("name", "saved", "current"),
+    [
+        (".env", "DB_HOST=a\nPER_PAGE=25", "DB_HOST=a\nPER_PAGE=many"),
+        (".env", "DB_POOL_SIZE=10", "DB_POOL_SIZE=1"),
+        (".env", "CURRENCY=EUR", "CURRENCY=XXX"),
+        (".env", "PORT=8000", "PORT=800"),
+        (".env", "TIMEOUT=30s", "TIMEOUT=3O"),
+        (".env", "", "NEW_CHECKOUT=true"),
+        ("crm.yml", "database:\n  pool: 5", "database:\n  pool: 0"),
+        ("crm.service", "ExecStart=/bin/crm --workers 4", "ExecStart=/bin/crm --wrokers 4"),
+        ("crm.service", "[Service]\nEnvironment=THEME=a", "[Service]\nEnvironment=THEME=b"),
+        ("crm.service", "[Service]", "[Service]\nMemoryMax=20M"),
+        ("/etc/nginx/crm", "proxy_pass http://127.0.0.1:81;", "proxy_pass http://127.0.0.1:82;"),
+        ("/srv/Caddyfile", "reverse_proxy app:80", "reverse_proxy ap:80"),
+    ],
+)
+def test_an_edit_of_a_quantity_a_switch_or_a_route_has_no_risk(name, saved, current):
+    assert risks(name, saved, current) == ()
+
+
+@pytest.mark.parametrize(
+    ("saved", "current"),
+    [
+        ("User=deploy", "User=crm"),
+        ("AmbientCapabilities=CAP_NET_ADMIN", ""),
+        ("ExecStart=podman run crm", "ExecStart=podman run \\\n  --user 1000 crm"),
+    ],
+)
+def test_a_units_user_and_the_options_of_its_container_are_rights(saved, current):
+    assert RIGHTS in risks("crm.service", f"[Service]\n{saved}", f"[Service]\n{current}")
+
+
+def container(config=None, host=None, networks=("bridge",), image=None):
+    definition = Definition(config or {}, host or {}, {name: {} for name in networks})
+    return parts_of("crm", ContainerSpec("sha256:1", "crm", (), definition), image or {})
+
+
+def risks_between(saved, current):
+    return {risk for pair in zip(current, saved, strict=True) for risk in undo_risks(*pair)}
+
+
+def published(address, port, inner="80/tcp"):
+    return {"PortBindings": {inner: [{"HostIp": address, "HostPort": port}]}}
+
+
+@pytest.mark.parametrize(
+    ("saved", "current"),
+    [
+        (container(), container({"User": "app"})),
+        (container(), container(image={"Config": {"User": "app"}})),
+        (container(host={"Binds": ["/a:/a:rw"]}), container(host={"Binds": ["/a:/a:ro"]})),
+        (container(host=published("", "80")), container()),
+        (container(host=published("", "80")), container(host=published("127.0.0.1", "80"))),
+        (container(host={"NetworkMode": "host"}), container(host={"NetworkMode": "bridge"})),
+        (container(networks=("back", "front")), container(networks=("back",))),
+        (container(), container({"Labels": {"traefik.enable": "false"}})),
+        (container(host={"GroupAdd": ["docker"]}), container()),
+        (container(host={"SettingOfALaterDocker": True}), container()),
+    ],
+)
+def test_a_containers_setting_is_a_right_unless_it_is_known_to_grant_nothing(saved, current):
+    assert RIGHTS in risks_between(saved, current)
+
+
+@pytest.mark.parametrize(
+    ("saved", "current"),
+    [
+        (container({"Cmd": ["serve", "-d", "/www"]}), container({"Cmd": ["srve", "-d", "/www"]})),
+        (container(), container(host={"Memory": 6 << 20, "MemorySwap": 12 << 20})),
+        (container(host=published("", "80")), container(host=published("", "80", "81/tcp"))),
+        (container(), container({"Healthcheck": {"Test": ["CMD", "curl", "http://a/b"]}})),
+        (container(), container({"Labels": {"app.version": "2"}})),
+    ],
+)
+def test_a_containers_command_limits_and_health_check_have_no_risk(saved, current):
+    assert risks_between(saved, current) == set()
+
+
+def pod(spec=None, **fields):
+    template = {
+        "spec": {"containers": [{"name": "crm", "image": "crm:1", **fields}], **(spec or {})}
+    }
+    return workload_parts("crm", {"metadata": {}, "spec": {"template": template}})
+
+
+def with_claim(claim, image="crm:1"):
+    volumes = [{"name": "files", "persistentVolumeClaim": {"claimName": claim}}]
+    return pod(
+        {"volumes": volumes}, image=image, volumeMounts=[{"name": "files", "mountPath": "/f"}]
+    )
+
+
+def test_a_pods_rights_volumes_and_stored_data_are_risks():
+    assert RIGHTS in risks_between(pod(), pod(securityContext={"runAsUser": 1000}))
+    assert RIGHTS in risks_between(pod({"hostNetwork": True}), pod())
+    assert MOUNTS in risks_between(with_claim("old"), with_claim("new"))
+    assert risks_between(with_claim("a"), with_claim("a", "crm:2")) == {POSSIBLE_MIGRATION}
+    assert not risks_between(pod(), pod(image="crm:2", resources={"limits": {"memory": "8Mi"}}))
+
+
+def test_a_service_that_was_taken_off_the_internet_stays_there():
+    public, internal = (
+        object_part("crm", {"kind": "Service", "metadata": {"name": "crm"}, "spec": {"type": kind}})
+        for kind in ("LoadBalancer", "ClusterIP")
+    )
+    assert RIGHTS in undo_risks(internal, public)
+
+
+@pytest.mark.parametrize(
+    ("text", "database"),
+    [
+        ("DATABASE_URL=sqlite:////srv/crm", NamedDatabase.FILE),
+        ("LEADS=/srv/leads.db", NamedDatabase.FILE),
+        ("STORE=postgresql+psycopg://db.test/crm", NamedDatabase.SERVER),
+        ("WORDPRESS_DB_HOST=db", NamedDatabase.SERVER),
+        ("# DB_HOST=db\nREDIS_URL=redis://cache:6379", NamedDatabase.NONE),
+    ],
+)
+def test_the_settings_show_whether_a_release_has_a_schema_to_migrate(text, database):
+    assert named_database([part(".env", text)]) is database
+
+
+def test_a_release_with_a_new_schema_statement_in_its_code_has_a_migration(tmp_path):
+    created = 'run("create table if not exists leads(name)")\n'
+    texts = (created, f"{created}print(1)\n", f'{created}run("ALTER TABLE leads ADD phone")\n')
+    for number, text in enumerate(texts):
+        (tmp_path / str(number)).mkdir()
+        (tmp_path / str(number) / "main.py").write_text(text)
+    found = [compare_releases(f"{tmp_path}/0", f"{tmp_path}/{number}")[1] for number in (1, 2)]
+    assert found == [False, True]
