@@ -34,6 +34,7 @@ from engine.core.types import IncidentKey, ManualResolution
 from engine.stream.briefs import SEVERITY_NAMES, FixStep
 from engine.stream.commands import DisplayedPlan, Operator
 from engine.stream.link import EngineUnavailable, NotConnected
+from engine.stream.mutes import IF_FALSE_ALARM
 from engine.stream.queries import OfferedAction
 from engine.stream.state import IncidentRow, ScreenState
 from engine.stream.wire import CommandReply, SignedCommand
@@ -136,6 +137,8 @@ class ConsoleCommandSender:
             "a false alarm?" if what == "false alarm" else "resolved?"
         )
         about = [_heading(row), "The agents stop working on it, and paging stops."]
+        if how is ManualResolution.FALSE_ALARM:
+            about.append(IF_FALSE_ALARM)
         self.confirm(title, about, what, build, stale)
 
     def set_severity(self) -> None:

@@ -1,12 +1,15 @@
 """``incident declare``, ``severity``, ``note``, ``resolve`` and ``false-alarm``."""
 
 import argparse
+import asyncio
+from collections.abc import Collection
 
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.incident_client import IncidentClient, find_open_incident, require_manual_commands
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.service_argument import service_argument
+from engine.core.installation import COMMAND
 from engine.core.types import (
     MAX_TEXT,
     SEVERITIES,
@@ -16,6 +19,7 @@ from engine.core.types import (
     SeveritySet,
 )
 from engine.incidents.postmortem.escaping import plain
+from engine.stream.mutes import kind_and_name, subject_of
 
 __all__ = [
     "add_declare_arguments",
@@ -28,6 +32,8 @@ __all__ = [
 
 DEFAULT_SEVERITY = 2
 MAX_NAMED = 12
+POLL_INTERVAL_S, MAX_POLLS = 1.0, 5
+"""An idle agent takes a step every 2 s, in which it mutes the symptoms of a false alarm."""
 
 
 def add_declare_arguments(parser: argparse.ArgumentParser) -> None:
@@ -154,10 +160,35 @@ async def _add_note(client: IncidentClient, args: argparse.Namespace) -> str:
 
 
 async def _close(client: IncidentClient, args: argparse.Namespace) -> str:
-    incident = find_open_incident(await client.status(), args.incident)
+    status = await client.status()
+    incident = find_open_incident(status, args.incident)
     await client.close(incident, args.how, args.note or "")
-    how = "a false alarm" if args.how is ManualResolution.FALSE_ALARM else "resolved"
-    again = " If the agents still see the failure, they open a new incident."
-    if args.how is ManualResolution.FALSE_ALARM:
-        again = " Its symptoms open no new incident until they have ended."
-    return f"Closed incident {incident.key} as {how}.{again if incident.is_confirmed else ''}"
+    if args.how is not ManualResolution.FALSE_ALARM:
+        again = " If the agents still see the failure, they open a new incident."
+        return f"Closed incident {incident.key} as resolved.{again * incident.is_confirmed}"
+    closed = f"Closed incident {incident.key} as a false alarm."
+    muted = await _new_mutes(client, status.false_alarm_mutes)
+    if not muted:
+        return f"{closed} No symptom has been muted. To list all mutes, run: {COMMAND} mute"
+    return (
+        f"{closed} Muted until they end: {', '.join(map(_describe_target, muted))}. "
+        f"To end one sooner, run: {COMMAND} unmute {kind_and_name(muted[0])[1]}"
+    )
+
+
+async def _new_mutes(client: IncidentClient, before: Collection[str]) -> list[str]:
+    """Return the mutes on which the agents agree after a false alarm, once no more are added."""
+    muted: list[str] = []
+    for _ in range(MAX_POLLS):
+        await asyncio.sleep(POLL_INTERVAL_S)
+        added = [it for it in (await client.status()).false_alarm_mutes if it not in before]
+        if added and added == muted:
+            break
+        muted = added
+    return muted
+
+
+def _describe_target(target: str) -> str:
+    kind, name = kind_and_name(target)
+    subject = subject_of(target)
+    return f"{subject} (id {name})" if subject else f"{kind} {name}"

@@ -8,7 +8,7 @@ from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.operator_requests import IncidentStatusRequest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.incident_opening import machine_subjects
-from engine.core.types import IncidentKey, PlanRequested
+from engine.core.types import IncidentKey, MuteOrigin, PlanRequested
 from engine.incidents.views.offered_actions import offered_actions
 from engine.remediation.resources.bindings import Binding
 from engine.stream.queries import OfferedAction
@@ -41,6 +41,8 @@ class ControlStatus(msgspec.Struct, frozen=True):
     progress: RequestProgress | None = None
     closes_actions: bool = False
     """Whether the ledger's format closes the incident of a manual action without a command."""
+    false_alarm_mutes: tuple[str, ...] = ()
+    """The targets that are muted as the symptoms of false alarms."""
 
 
 def control_status(
@@ -77,4 +79,7 @@ def control_status(
         no_actions_reason=reason,
         progress=request_progress(wanted, machine) if wanted is not None else None,
         closes_actions=machine.has_revision(4),
+        false_alarm_mutes=tuple(
+            target for target, it in machine.mutes.items() if it.origin is MuteOrigin.FALSE_ALARM
+        ),
     )

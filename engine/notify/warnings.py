@@ -18,7 +18,7 @@ from engine.notify.engine_status import (
 )
 from engine.notify.grouping import MAX_UNDELIVERED_MS, REGROUP_WINDOW_MS, notification_name
 from engine.notify.message import NotificationMessage, uncut_command
-from engine.stream.findings import ShownFinding
+from engine.stream.findings import KNOWN_PROBLEM_CHECK, ShownFinding
 from engine.stream.mutes import short_id
 
 GROUP_WAIT_MS = 30_000
@@ -160,7 +160,8 @@ def _facts(findings: Mapping[str, ShownFinding]) -> tuple[NotificationField, ...
         facts.append(NotificationField(f"{FieldLabel.FINDING}{suffix}", it.statement))
         if command := uncut_command(it.next_command):
             facts.append(NotificationField(f"{FieldLabel.NEXT_COMMAND}{suffix}", command))
-        facts.append(NotificationField(f"To mute{suffix}", f"{COMMAND} mute {short_id(key)}"))
+        target = f"service:{it.service}" if it.check == KNOWN_PROBLEM_CHECK else short_id(key)
+        facts.append(NotificationField(f"To mute{suffix}", f"{COMMAND} mute {target}"))
     if (more := len(findings) - MAX_LISTED) > 0:
         facts.append(NotificationField("Not listed", f"{more} more; the console shows them"))
     return tuple(facts)

@@ -21,6 +21,8 @@ DEGRADED_CHECK = "workload.degraded"
 """The ``check`` of a warning that comes from a Kubernetes finding."""
 REPEATED_CRASH_CHECK = "service.restarts"
 """The ``check`` of a warning about a service that keeps crashing and recovering."""
+KNOWN_PROBLEM_CHECK = "service.known_problem"
+"""The ``check`` of a warning about a service that was down at ``connect``."""
 
 
 class ShownFinding(msgspec.Struct, frozen=True):

@@ -20,6 +20,7 @@ DURATIONS_S = {
     "for 1 week": 604_800,
 }
 IF_MUTED = "It is still monitored, but causes no pages and gets no automatic fix."
+IF_FALSE_ALARM = "Its symptoms are muted until they end, unless another open incident has them."
 IF_UNMUTED = "If the problem still exists, you are notified."
 
 
@@ -32,6 +33,11 @@ def kind_and_name(target: str) -> tuple[str, str]:
     """Return the kind of ``target``, and the name or id that an operator types for it."""
     kind, _, name = target.partition(":")
     return kind, name if kind in (MuteKind.SITE, MuteKind.SERVICE) else name.rpartition("/")[2]
+
+
+def subject_of(target: str) -> str:
+    """Return what a muted warning or symptom is about, such as ``errors of shop``."""
+    return " of ".join(filter(None, target.partition(":")[2].split("/")[:-1]))
 
 
 def describe_mute(row: MuteRow, zone: tzinfo | None = None) -> str:

@@ -121,7 +121,7 @@ def _open_incidents(state: ScreenState) -> list[IncidentRow]:
 def _broken(state: ScreenState) -> Iterator[ServiceRow]:
     """Yield, as broken, the degraded services that fail many requests or are the cause of an outage.
 
-    What is muted stays degraded, so that it does not change the exit code of ``status``.
+    What is muted stays degraded, so that ``status`` only warns of it.
     """
     for row in state.services.values():
         if row.health is not Health.WARN or row.worked_on:

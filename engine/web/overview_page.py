@@ -52,6 +52,14 @@ _URGENCY = (Health.BROKEN, Health.WARN, Health.UNKNOWN, Health.OK)
 _VERDICT_TONES = {"healthy": "ok", "unhealthy": "broken"}
 
 
+def _quiet_title(state: ScreenState) -> str:
+    """Return the title while no incident is open, which a muted or new failure must not hide behind."""
+    for noun, rows in (("site", state.sites.values()), ("service", state.services.values())):
+        if failing := sum(it.health is Health.BROKEN for it in rows):
+            return f"{failing} failing {noun}{'' if failing == 1 else 's'}"
+    return "No open incidents"
+
+
 def overview_page(
     state: ScreenState, controls: str, zone: tzinfo | None, warning: str = "", mutes: str = ""
 ) -> Page:
@@ -59,7 +67,7 @@ def overview_page(
     incidents = [it for it in incident_rows(state) if not it.closed_ms]
     services = sorted(state.services.values(), key=lambda it: (_URGENCY.index(it.health), it.name))
     count = f"{len(incidents)} open incident{'' if len(incidents) == 1 else 's'}"
-    title = count if incidents else "Status unknown" if warning else "No open incidents"
+    title = count if incidents else "Status unknown" if warning else _quiet_title(state)
     healthy = sum(it.health is Health.OK for it in services)
     facts = [f"{healthy} of {len(services)} services healthy"]
     if state.sites:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from engine.agents.detect import detection
 from engine.agents.detect.mute_filter import MuteFilter, cited_findings
 from engine.agents.stopwatch import Now
-from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.mutes import MAX_MUTES, is_settled
 from engine.core.types import (
     AgentId,
@@ -113,13 +113,29 @@ class MuteReporter:
                 yield MuteSuggested("", MuteOrigin.KNOWN_PROBLEM, at_ms)
 
     def _new_false_alarms(self, now_ms: int) -> Iterator[MuteSuggested]:
-        for key, signals in self.symptoms.items():
-            incident = self._machine.incidents.get(key)
-            if incident and incident.ended and incident.ended.how is ManualResolution.FALSE_ALARM:
-                # The first symptoms count too, because a mute may have hidden them since.
-                for signal in (*signals, *(it.signal for it in incident.anomalies)):
-                    for target in symptom_targets(self._window, signal, now_ms):
-                        yield MuteSuggested(target, MuteOrigin.FALSE_ALARM, incident.closed_at or 0)
+        """Yield the symptoms of the incidents that were just closed as false alarms.
+
+        No symptom opened a declared incident, and those of an incident that is still open stay loud.
+        """
+        machine = self._machine
+        for key in self.symptoms:
+            incident = machine.incidents.get(key)
+            if incident is None or incident.ended is None or not incident.anomalies:
+                continue
+            if incident.ended.how is not ManualResolution.FALSE_ALARM:
+                continue
+            shared = {
+                it for other in machine.open_incidents for it in self._targets_of(other, now_ms)
+            }
+            for target in self._targets_of(incident, now_ms):
+                if target not in shared:
+                    yield MuteSuggested(target, MuteOrigin.FALSE_ALARM, incident.closed_at or 0)
+
+    def _targets_of(self, incident: IncidentLifecycleState, now_ms: int) -> Iterator[str]:
+        # The first symptoms count too, because a mute may have hidden them since.
+        first = (it.signal for it in incident.anomalies)
+        for signal in (*self.symptoms.get(incident.key, ()), *first):
+            yield from symptom_targets(self._window, signal, now_ms)
 
     def _look_for_recoveries(self, now: Now) -> None:
         window, now_ms = self._window, now.unix_ms

@@ -1,5 +1,6 @@
 """Applies the mutes to the notifier's input, and builds their rows for UI clients. No I/O."""
 
+import hashlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
@@ -10,9 +11,10 @@ from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import MuteKind, MuteOrigin
 from engine.diagnosis.scope import causes_of, initial_services
 from engine.notify.engine_status import ActiveWarning, EngineStatusReport
-from engine.stream.findings import ShownFinding
-from engine.stream.mutes import NEVER_WORKED, kind_and_name
+from engine.stream.findings import KNOWN_PROBLEM_CHECK, FindingObject, ShownFinding
+from engine.stream.mutes import NEVER_WORKED, kind_and_name, subject_of
 from engine.stream.state import MuteRow, MuteTargetRow
+from engine.summary.names import label
 from engine.symptoms.mute_targets import finding_target, warning_target
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.topology.health import Availability
@@ -51,6 +53,13 @@ class MuteView:
             for it in machine.open_incidents
             if (target := self._filter.of_incident(it, earlier.get(it.key, "")))
         }
+        announced = before.known_services if before is not None else []
+        self.known_services: list[str] = [
+            it.name
+            for it in machine.manifest.service
+            if self._is_known(it.name) or (it.name in announced and self._downtime(it.name))
+        ]
+        """The services that ``connect`` has muted, until they run again."""
 
     def with_same_causes(self, causes: Mapping[str, frozenset[str]]) -> dict[str, str]:
         """Return the mute of each muted incident whose causes are still those in ``causes``."""
@@ -69,8 +78,25 @@ class MuteView:
         )
 
     def in_warnings(self, warnings: Iterable[ActiveWarning]) -> tuple[ActiveWarning, ...]:
-        """Mark the muted warnings. A known finding of any severity is announced once, as a warning."""
-        return tuple(map(self._in_warning, warnings))
+        """Mark the muted warnings. Each known problem is announced once, as a warning."""
+        return (*map(self._in_warning, warnings), *map(self._known_warning, self.known_services))
+
+    def _is_known(self, service: str) -> bool:
+        mute = self._machine.mutes.get(MuteKind.SERVICE.target(service))
+        return mute is not None and mute.origin is MuteOrigin.KNOWN_PROBLEM
+
+    def _known_warning(self, service: str) -> ActiveWarning:
+        key, name = f"{KNOWN_PROBLEM_CHECK} {service}", label(self._machine, service)
+        finding = ShownFinding(
+            id=hashlib.sha256(key.encode()).hexdigest(),
+            check=KNOWN_PROBLEM_CHECK,
+            object=FindingObject("service", service),
+            summary=f"{name} was already down when monitoring began. "
+            "It causes no page and gets no fix until it has recovered.",
+            past_summary=f"{name} was down when monitoring began.",
+            service=service,
+        )
+        return ActiveWarning(key, finding, is_muted=not self._is_known(service))
 
     def _in_warning(self, warning: ActiveWarning) -> ActiveWarning:
         mutes, tracked = self._machine.mutes, self._findings.get(warning.finding.id)
@@ -103,12 +129,11 @@ class MuteView:
         problems |= {key: it.problem for key, it in targets.items()}
         rows = {}
         for target, it in self._machine.mutes.items():
-            subject = " of ".join(filter(None, target.partition(":")[2].split("/")[:-1]))
             incidents = tuple(key for key, by in self._incidents.items() if by == target)
             rows[target] = MuteRow(
                 target,
                 *kind_and_name(target),
-                problems.get(target, subject),
+                problems.get(target, subject_of(target)),
                 it.origin.value,
                 it.operator,
                 it.reason,

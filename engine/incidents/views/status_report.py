@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from enum import IntEnum
 
 from engine.core.installation import COMMAND
+from engine.core.types import MuteOrigin
 from engine.stream import legacy_rows
 from engine.stream.incident_status import duration_label, state_label
 from engine.stream.labels import status_label
@@ -43,9 +44,9 @@ class FleetStatus(IntEnum):
 
 
 def fleet_status(state: ScreenState) -> FleetStatus:
-    """Return the overall result. What is muted or a known problem does not count."""
-    services = _unmuted(status_of(state, "service", it) for it in state.services)
-    sites = _unmuted(site_status(state, it) for it in state.sites.values())
+    """Return the overall result. A mute lowers a failure to a warning, and never to OK."""
+    services = _healths(status_of(state, "service", it) for it in state.services)
+    sites = _healths(site_status(state, it) for it in state.sites.values())
     if Health.BROKEN in services | sites or any(
         not _is_muted(state, it) for it in _incidents(state)
     ):
@@ -54,7 +55,9 @@ def fleet_status(state: ScreenState) -> FleetStatus:
     if is_stale or Health.UNKNOWN in services or state.swarm is None:
         return FleetStatus.UNKNOWN
     is_waiting = any(it.health is Health.BROKEN for it in state.externals.values())
-    if Health.WARN in services or is_waiting or state.unmuted_warnings or not state.swarm.ready:
+    is_unaccepted = any(it.origin == MuteOrigin.KNOWN_PROBLEM for it in state.mutes.values())
+    needs_attention = is_waiting or is_unaccepted or state.unmuted_warnings or _incidents(state)
+    if Health.WARN in services | sites or needs_attention or not state.swarm.ready:
         return FleetStatus.WARNING
     return FleetStatus.OK
 
@@ -165,8 +168,15 @@ def _map(state: ScreenState) -> MapRow:
     return state.map or MapRow(lines, omissions=(why,) if lines else ())
 
 
-def _unmuted(statuses: Iterable[MapStatus]) -> set[Health]:
-    return {it.health for it in statuses if it.mute is None}
+def _healths(statuses: Iterable[MapStatus]) -> set[Health]:
+    """Return how the statuses count for the overall result."""
+    healths = set()
+    for status in statuses:
+        if status.mute is None:
+            healths.add(status.health)
+        elif status.health in (Health.BROKEN, Health.WARN):
+            healths.add(Health.WARN)
+    return healths
 
 
 def _state_text(state: ScreenState, line: MapLine) -> str:

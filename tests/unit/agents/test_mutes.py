@@ -16,6 +16,7 @@ from engine.consensus.state_machine.mutes import MAX_MUTES
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
 from engine.core.types import (
     IncidentClosedManually,
+    IncidentDeclared,
     ManualResolution,
     MuteEnded,
     MuteOrigin,
@@ -44,6 +45,7 @@ from tests.unit.agents.checked_site import (
     LOCK,
     PROXY,
     QUEUE,
+    REDIS,
     WEB,
     WIKI,
     WORKER,
@@ -100,7 +102,7 @@ class Server(Site):
         self.sent = []
 
     def false_alarm(self):
-        (it,) = self.council.open_incidents
+        it = self.council.open_incidents[-1]
         self.harness.say(
             OPERATOR,
             IncidentClosedManually(
@@ -457,3 +459,43 @@ def test_the_log_of_a_muted_sites_proxy_does_not_page_while_the_site_recovers():
     server.heal()
     server.run(100)
     assert not server.has_paged
+
+
+@pytest.mark.parametrize("subject", [PROXY, DB])
+def test_closing_a_declared_incident_mutes_no_symptom_of_a_real_one(subject):
+    server = Server()
+    server.kill(WEB)
+    server.fail_users()
+    server.run(40)
+    server.harness.say(OPERATOR, IncidentDeclared(server.harness.command(), subject, 2, "odd"))
+    server.run(10)
+    assert len(server.council.open_incidents) == 2
+    server.false_alarm()
+    server.run(10)
+    assert not server.council.mutes
+
+
+def test_a_false_alarm_mutes_no_symptom_that_another_open_incident_has():
+    server = Server()
+    server.find(LOCK, DB)
+    server.fail_users()
+    server.run(60)
+    server.kill(REDIS)
+    server.run(40)
+    assert len(server.council.open_incidents) == 2
+    server.false_alarm()
+    server.run(10)
+    assert list(server.council.mutes) == [f"service:{REDIS}"]
+
+
+def test_a_service_that_was_down_at_connect_is_announced_until_it_runs():
+    server = with_dead(WORKER)
+    [message] = server.warnings
+    assert (message.finding.service, message.ended_ms, server.has_paged) == (WORKER, 0, False)
+    assert find_target(message.facts[-1].words.split()[-1], server.targets, "").name == WORKER
+    server.mute(WORKER)
+    server.run(70)
+    assert not server.warnings[0].ended_ms
+    server.restart(WORKER)
+    server.run(70)
+    assert server.warnings[0].ended_ms

@@ -18,7 +18,7 @@ from engine.incidents.postmortem.listing import row_of
 from engine.incidents.views.situation import troubles
 from engine.notify.engine_status import NotificationStage, OpenProblem
 from tests.cluster_harness import OPERATOR
-from tests.unit.agents.checked_site import WEB, Site
+from tests.unit.agents.checked_site import DB, LOCK, WEB, Site
 
 
 class SiteClient(IncidentClient):
@@ -74,6 +74,18 @@ async def act(client: SiteClient, *words: str) -> int:
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(incident_action, "POLL_INTERVAL_S", 0)
+    monkeypatch.setattr(incident_control, "POLL_INTERVAL_S", 0)
+
+
+async def test_a_false_alarm_names_what_it_mutes() -> None:
+    client = SiteClient(Site())
+    client.site.find(LOCK, DB)
+    client.site.run(30)
+
+    printed = await send(client, "false_alarm", "1")
+
+    (target,) = client.site.council.mutes
+    assert f"db.lock of db (id {target.rpartition('/')[2]})" in printed
 
 
 async def test_an_incident_is_declared_rated_and_closed_as_a_false_alarm() -> None:
@@ -88,7 +100,7 @@ async def test_an_incident_is_declared_rated_and_closed_as_a_false_alarm() -> No
     )
     await send(client, "severity", "1", "1")
     assert (client.problem.stage, client.problem.never_pages) == (NotificationStage.PEOPLE, False)
-    await send(client, "false_alarm", "#1")
+    assert "No symptom has been muted" in await send(client, "false_alarm", "#1")
 
     (incident,) = client.site.incidents
     assert incident.ended is not None

@@ -40,11 +40,26 @@ def test_a_service_whose_site_is_down_is_not_healthy():
     assert fleet_status(state) is FleetStatus.CRITICAL
 
 
-def test_a_muted_site_is_shown_as_down_but_does_not_count():
+def test_a_muted_site_that_is_down_is_a_warning():
     mute = MuteRow("site:z.example", "site", "z.example", "", "operator")
     state = replace(shown(report(down="z.example")), mutes={mute.target: mute})
     printed = msgspec.to_builtins(status_object(state))
-    assert (printed["status"], printed["sites"][0]["state"]) == ("ok", "down")
+    assert (printed["status"], printed["sites"][0]["state"]) == ("warning", "down")
+
+
+def test_a_mute_of_a_healthy_site_is_a_warning_only_if_nobody_asked_for_it():
+    for origin, result in (("operator", FleetStatus.OK), ("known-problem", FleetStatus.WARNING)):
+        mute = MuteRow("site:z.example", "site", "z.example", "", origin)
+        assert fleet_status(replace(shown(report()), mutes={mute.target: mute})) is result
+
+
+def test_a_failing_service_is_never_ok_whoever_has_muted_it():
+    state = shown(report())
+    services = state.services | {"web": replace(state.services["web"], health=Health.BROKEN)}
+    for origin in ("operator", "known-problem", "false-alarm"):
+        mute = MuteRow("service:web", "service", "web", "", origin)
+        muted = replace(state, services=services, mutes={mute.target: mute})
+        assert fleet_status(muted) is FleetStatus.WARNING
 
 
 def test_a_stale_report_is_unknown_even_if_its_clock_is_ahead():
