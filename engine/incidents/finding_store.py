@@ -6,8 +6,11 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from engine.core.io.files import open_or_recreate_database, recreate_database
-from engine.core.io.sqlite_files import open_sqlite_readonly
+from engine.core.io.sqlite_files import (
+    open_or_recreate_database,
+    open_sqlite_readonly,
+    recreate_database,
+)
 from engine.stream.findings import ShownFinding
 
 FILE_NAME = "finding-texts.sqlite"
@@ -49,7 +52,6 @@ class FindingStore:
         try:
             if self._db is None or not self._path.exists():
                 self.close()
-                self._path.touch(mode=0o600)
                 self._db = open_or_recreate_database(self._path, _SCHEMA)
             try:
                 _upsert(self._db, incident, finding)

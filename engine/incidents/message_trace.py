@@ -12,8 +12,11 @@ from pathlib import Path
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.files import open_or_recreate_database, recreate_database
-from engine.core.io.sqlite_files import open_sqlite_readonly
+from engine.core.io.sqlite_files import (
+    open_or_recreate_database,
+    open_sqlite_readonly,
+    recreate_database,
+)
 from engine.core.types import AgentId, AuthorId, TraceEvent
 
 MAX_STORED_EVENTS = 200_000

@@ -16,8 +16,12 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.core.io.files import open_or_recreate_database, recreate_database
-from engine.core.io.sqlite_files import open_sqlite_readonly
+from engine.core.io.sqlite_files import (
+    connect_unsynced,
+    open_rebuildable,
+    open_sqlite_readonly,
+    recreate_database,
+)
 from engine.incidents.recorded_details import SCHEMA as DETAILS_SCHEMA
 from engine.incidents.recorded_details import DetailKind, write_detail
 from engine.incidents.views.report import ProcessChange
@@ -75,19 +79,23 @@ class StateHistory:
     """
 
     def __init__(self, path: Path) -> None:
-        """Open the file at ``path``. A damaged file is replaced, since the history is not evidence."""
+        """Open the file at ``path``. A damaged file is moved aside, since the history is not evidence."""
         self._path = path
-        self._db = open_or_recreate_database(path, _SCHEMA)
+        self._db, self._runs = open_rebuildable(path, self._open)
         self._kept_ms = -IDLE_RECORD_INTERVAL_MS
         self._beside: set[tuple[str, str, str, str]] = set()
         self.dropped = 0
         """Number of records that could not be stored."""
-        self._runs: dict[str, tuple[int, str]] = {
-            service: (pid, release)
-            for service, pid, release in self._db.execute(
-                "SELECT service, pid, release FROM runs ORDER BY id"
-            )
-        }
+
+    def _open(self) -> tuple[sqlite3.Connection, dict[str, tuple[int, str]]]:
+        """Return the connection, and each service's last process and release."""
+        database = connect_unsynced(self._path, _SCHEMA)
+        try:
+            rows = database.execute("SELECT service, pid, release FROM runs ORDER BY id")
+            return database, {service: (pid, release) for service, pid, release in rows}
+        except sqlite3.Error:
+            database.close()
+            raise
 
     def see(self, state: ScreenState, now_ns: int, *, is_idle: bool = False) -> None:
         """Store a snapshot of the UI ``state``, at most once a second, without the ledger's data."""

@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import platformdirs
 
-from engine.core.io.files import open_or_recreate_database
+from engine.core.io.sqlite_files import open_or_recreate_database
 from engine.core.paths import DataPaths
 from engine.llm.model import TokenUsage
 from engine.llm.prices import NANO

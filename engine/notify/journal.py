@@ -5,6 +5,7 @@ SQLite runs with synchronous=FULL, so a completed write survives a SIGKILL at an
 
 import sqlite3
 from collections.abc import Collection, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import msgspec
@@ -12,7 +13,7 @@ import structlog
 
 from engine.core.codec import Malformed
 from engine.core.io.shared_files import checked_database
-from engine.core.io.sqlite_files import disk_error_message, is_disk_error
+from engine.core.io.sqlite_files import disk_error_message, is_disk_error, open_rebuildable
 from engine.notify.delivery import DeliveredState, DeliveryAction
 from engine.notify.engine_status import NotificationStage
 
@@ -48,26 +49,29 @@ CREATE TABLE IF NOT EXISTS state (id INTEGER PRIMARY KEY CHECK (id = 1), state B
 class DeliveryJournal:
     """SQLite store of completed and pending deliveries, incident web pages and the notifier's state."""
 
-    def __init__(self, path: Path) -> None:
-        """Open the journal at ``path``, creating it if necessary.
+    def __init__(self, path: Path | None) -> None:
+        """Open the journal at ``path``, creating it if necessary, or keep one in memory.
 
         Raises:
             Malformed: The file is not a valid journal.
         """
         try:
-            self._db = sqlite3.connect(checked_database(path), isolation_level=None)
-            self._db.execute("PRAGMA journal_mode=WAL")
-            self._db.execute("PRAGMA synchronous=FULL")
-            self._db.executescript(_SCHEMA)
-            self._letters = {
-                (way, slot): (told, intent) for way, slot, told, intent in self._read()
-            }
-        except (sqlite3.DatabaseError, msgspec.DecodeError) as error:
-            if is_disk_error(error):
+            with ExitStack() as on_failure:
+                file = ":memory:" if path is None else checked_database(path)
+                self._db = sqlite3.connect(file, isolation_level=None)
+                on_failure.callback(self._db.close)
+                self._db.execute("PRAGMA journal_mode=WAL")
+                self._db.execute("PRAGMA synchronous=FULL")
+                self._db.executescript(_SCHEMA)
+                self._letters = {
+                    (way, slot): (told, intent) for way, slot, told, intent in self._read()
+                }
+                on_failure.pop_all()
+        except (sqlite3.DatabaseError, ValueError) as error:
+            if path is not None and is_disk_error(error):
                 raise Malformed(disk_error_message(path, error)) from None
             raise Malformed(
-                f"{path}: not a valid journal: {error}; move the file away, and open "
-                "notifications will be sent again"
+                f"{path}: not a valid journal: {error}. The notifier replaces it at its next start"
             ) from None
         self._state = b""
         self._unwritten: dict[tuple[str, ...], tuple[str, tuple[object, ...]]] = {}
@@ -199,8 +203,7 @@ class DeliveryJournal:
     @property
     def state(self) -> bytes:
         """The notifier's last saved state, or empty bytes if there is none."""
-        found = self._db.execute("SELECT state FROM state").fetchone()
-        return b"" if found is None else bytes(found[0])
+        return self._blob("SELECT state FROM state")
 
     def keep(self, state: bytes) -> None:
         """Save the notifier's ``state`` if it has changed, and retry any failed journal writes."""
@@ -213,8 +216,7 @@ class DeliveryJournal:
 
     def sheet(self, name: str) -> bytes:
         """Return the stored web page data of the notification ``name``, or empty bytes."""
-        found = self._db.execute("SELECT sheet FROM sheets WHERE name = ?", (name,)).fetchone()
-        return b"" if found is None else bytes(found[0])
+        return self._blob("SELECT sheet FROM sheets WHERE name = ?", name)
 
     def keep_sheet(self, name: str, sheet: bytes) -> None:
         """Store a notification's web page data, and delete the oldest pages beyond the limit."""
@@ -228,6 +230,14 @@ class DeliveryJournal:
             "DELETE FROM sheets WHERE rowid <= (SELECT max(rowid) FROM sheets) - ?",
             (MAX_INCIDENT_PAGES,),
         )
+
+    def _blob(self, query: str, *values: str) -> bytes:
+        try:
+            found = self._db.execute(query, values).fetchone()
+        except sqlite3.DatabaseError as error:
+            log.warning("journal_not_read", why=str(error))
+            return b""
+        return b"" if found is None else bytes(found[0])
 
     def _write(self, row: tuple[str, ...], statement: str, values: tuple[object, ...]) -> None:
         self._unwritten[row] = (statement, values)
@@ -246,7 +256,19 @@ class DeliveryJournal:
         for row, (statement, values) in list(self._unwritten.items()):
             try:
                 self._db.execute(statement, values)
-            except sqlite3.OperationalError as error:
+            except sqlite3.DatabaseError as error:
                 return str(error)
             del self._unwritten[row]
         return ""
+
+
+def open_journal(path: Path) -> DeliveryJournal:
+    """Open the journal of the notifier that owns ``path``, whatever the state of the file and its disk.
+
+    Without the stored deliveries, open notifications are sent again.
+    """
+    try:
+        return open_rebuildable(path, lambda: DeliveryJournal(path))
+    except (Malformed, sqlite3.Error, OSError) as error:
+        log.warning("journal_kept_in_memory", why=str(error))
+        return DeliveryJournal(None)

@@ -19,6 +19,7 @@ from engine.consensus.cluster import bootstrap
 from engine.consensus.cluster.agent_generations import active_generation
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
+from engine.consensus.ledger.integrity import move_aside_if_damaged
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.clock import SystemClock
 from engine.core.net.access import ListenConfig
@@ -145,6 +146,7 @@ def llm_settings_of(paths: DataPaths) -> LlmConfig | None:
 
 def _last_epoch_config(paths: DataPaths) -> Genesis | None:
     """Return the newest cluster configuration in the engine's ledger, or None if there is no ledger."""
+    move_aside_if_damaged(paths.engine_ledger)
     if not paths.engine_ledger.exists():
         return None
     # This is the ledger's first use at startup. With a gap, it ends before the gap until the

@@ -13,8 +13,11 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.core.codec import Malformed
-from engine.core.io.files import open_or_recreate_database, recreate_database
-from engine.core.io.sqlite_files import open_sqlite_readonly
+from engine.core.io.sqlite_files import (
+    open_or_recreate_database,
+    open_sqlite_readonly,
+    recreate_database,
+)
 from engine.telemetry.observations_to_records import records_of
 from engine.telemetry.recording import RecordedItem
 from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
@@ -64,7 +67,8 @@ class TelemetryBuffer:
         self._schema = (
             f"{_SCHEMA}PRAGMA user_version = {0 if is_rehearsal else _USER_FLEET_VERSION};"
         )
-        self._db = open_or_recreate_database(path, self._schema)
+        # The file can have gigabytes, and a write finds its damage.
+        self._db = open_or_recreate_database(path, self._schema, check=False)
         self._waiting: list[RecordedItem] = []
         self._status: FleetStatus | None = None
         self._second = 0

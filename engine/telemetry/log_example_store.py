@@ -10,8 +10,11 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from engine.core.io.files import open_or_recreate_database, recreate_database
-from engine.core.io.sqlite_files import open_sqlite_readonly
+from engine.core.io.sqlite_files import (
+    open_or_recreate_database,
+    open_sqlite_readonly,
+    recreate_database,
+)
 from engine.telemetry.log_examples import LogExample
 
 __all__ = ["FILE_NAME", "LogExampleStore", "read_all_examples", "read_examples"]
@@ -51,7 +54,6 @@ class LogExampleStore:
         try:
             if self._db is None or not self._path.exists():
                 self.close()
-                self._path.touch(mode=0o600)
                 self._db = open_or_recreate_database(self._path, _SCHEMA)
             try:
                 _insert(self._db, incident, example)

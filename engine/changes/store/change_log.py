@@ -15,7 +15,7 @@ import msgspec
 from engine.changes.model import Change, JudgedChange
 from engine.core.codec import Malformed
 from engine.core.io.shared_files import checked_database
-from engine.core.io.sqlite_files import open_sqlite_readonly
+from engine.core.io.sqlite_files import open_rebuildable, open_sqlite_readonly
 from engine.core.types import ChangeVerdict, Digest, Figure
 
 MAX_ROW_BYTES = 1 << 20
@@ -184,13 +184,11 @@ def add_change(path: Path, change: Change) -> None:
 class ChangeLog:
     """A connection that writes the change log. All methods may raise ``sqlite3.Error``."""
 
-    def __init__(self, path: Path, *, check: bool = False) -> None:
-        """Open or create the file. With ``check``, read all of it to detect damage."""
+    def __init__(self, path: Path) -> None:
+        """Open or create the file."""
         self._database = sqlite3.connect(checked_database(path), isolation_level=None)
         try:
             self._database.executescript(_SCHEMA)
-            if check and self._database.execute("PRAGMA quick_check(1)").fetchone() != ("ok",):
-                raise sqlite3.DatabaseError("the file is damaged")
         except sqlite3.Error:
             self._database.close()
             raise
@@ -307,15 +305,7 @@ def open_change_log(path: Path) -> ChangeLog:
         sqlite3.Error: The file cannot be written.
         OSError: A damaged file cannot be renamed.
     """
-    try:
-        return ChangeLog(path, check=True)
-    except sqlite3.DatabaseError as error:
-        if type(error) is not sqlite3.DatabaseError:  # Its subclasses are not about the content.
-            raise
-    path.replace(path.with_suffix(".damaged"))
-    for suffix in ("-wal", "-shm"):
-        path.with_name(path.name + suffix).unlink(missing_ok=True)
-    return ChangeLog(path)
+    return open_rebuildable(path, lambda: ChangeLog(path))
 
 
 def used_bytes(database: sqlite3.Connection) -> int:

@@ -19,6 +19,7 @@ from engine.changes.store.private_store import FILE_NAME, STORE_ERRORS, PrivateS
 from engine.changes.tracker import ChangeTracker
 from engine.changes.undo_risks import merged_risks, undo_risks
 from engine.checks.collector import ServiceTarget
+from engine.core.io.sqlite_files import open_rebuildable
 from engine.core.limitation import Limitation
 from engine.core.types import Digest
 
@@ -61,14 +62,8 @@ class StoredTracker:
             return store, tracker
 
         try:
-            try:
-                self._store, self.tracker = load(directory)
-            except STORE_ERRORS as error:
-                if not _is_damage(error):
-                    raise
-                log.warning("saved_states_damaged", why=str(error))
-                (directory / FILE_NAME).unlink()
-                self._store, self.tracker = load(directory)
+            file = directory / FILE_NAME
+            self._store, self.tracker = open_rebuildable(file, lambda: load(directory))
         except STORE_ERRORS as error:
             self._open_error = error.with_traceback(None)
             self._store, self.tracker = load(None)
@@ -221,13 +216,3 @@ def _is_disk_full(error: Exception) -> bool:
     if isinstance(error, OSError):
         return error.errno == errno.ENOSPC
     return getattr(error, "sqlite_errorname", "") == "SQLITE_FULL"
-
-
-def _is_damage(error: Exception) -> bool:
-    """Check whether an error shows that the file's content is invalid, and not that access failed."""
-    name = getattr(error, "sqlite_errorname", "")
-    return (
-        name.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB"))
-        if name
-        else not isinstance(error, OSError)
-    )

@@ -1,12 +1,8 @@
-"""Atomic file replacement, so that a reader sees either the old or the new content.
-
-This module also opens disposable SQLite files, which are recreated if they are corrupt.
-"""
+"""Atomic file replacement, so that a reader sees either the old or the new content."""
 
 import os
 import secrets
 import shutil
-import sqlite3
 import stat
 from collections.abc import Generator, Iterable
 from contextlib import contextmanager, suppress
@@ -14,7 +10,6 @@ from pathlib import Path
 
 from engine.core.io.shared_files import (
     INBOX,
-    checked_database,
     is_isolated,
     is_shared,
     pinned_directory,
@@ -132,32 +127,3 @@ def atomic_directory(path: Path) -> Generator[Path]:
         scratch.rename(path)
     finally:
         shutil.rmtree(scratch, ignore_errors=True)
-
-
-def open_or_recreate_database(path: Path, schema: str) -> sqlite3.Connection:
-    """Open the SQLite file at ``path`` in autocommit mode. Recreate the file if it is unusable."""
-    connection = sqlite3.connect(checked_database(path), isolation_level=None)
-    try:
-        _prepare(connection, schema)
-    except sqlite3.DatabaseError:
-        return recreate_database(connection, path, schema)
-    return connection
-
-
-def recreate_database(
-    connection: sqlite3.Connection, path: Path, schema: str
-) -> sqlite3.Connection:
-    """Close ``connection``, replace its SQLite file with an empty one and return a new connection."""
-    connection.close()
-    # Delete the WAL too, or SQLite would replay it into the new file.
-    for suffix in ("", "-wal", "-shm"):
-        path.with_name(path.name + suffix).unlink(missing_ok=True)
-    fresh = sqlite3.connect(checked_database(path), isolation_level=None)
-    _prepare(fresh, schema)
-    return fresh
-
-
-def _prepare(connection: sqlite3.Connection, schema: str) -> None:
-    connection.execute("PRAGMA journal_mode=WAL")
-    connection.execute("PRAGMA synchronous=OFF")
-    connection.executescript(schema)

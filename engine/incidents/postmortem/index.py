@@ -20,7 +20,7 @@ from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.consensus.state_machine.entry_times import HORIZON, Timestamp
 from engine.core.codec import Malformed
-from engine.core.io.files import open_or_recreate_database
+from engine.core.io.sqlite_files import open_or_recreate_database
 from engine.core.types import ImpactMeasured, ProbeRun, ProbeSummary, SloProbeReported
 from engine.incidents.postmortem.impact import ProbeStateChange, record_probe_report
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer

@@ -6,8 +6,7 @@ from pathlib import Path
 
 import structlog
 
-from engine.core.io.files import open_or_recreate_database
-from engine.core.io.sqlite_files import open_sqlite_readonly
+from engine.core.io.sqlite_files import open_or_recreate_database, open_sqlite_readonly
 from engine.incidents.proposals.protocol import MAX_TEXT_CHARACTERS
 from engine.notify.message import to_plain_line
 from engine.telemetry.log_redaction import redact_example
@@ -29,7 +28,6 @@ def save_proposal_text(ledger: Path, digest: bytes, text: str) -> None:
     path = ledger.with_name(FILE_NAME)
     line = to_plain_line(redact_example(text), MAX_TEXT_CHARACTERS)
     try:
-        path.touch(mode=0o600)
         with closing(open_or_recreate_database(path, _SCHEMA)) as db, db:
             db.execute("INSERT OR IGNORE INTO texts (digest, text) VALUES (?, ?)", (digest, line))
             db.execute("DELETE FROM texts WHERE id <= (SELECT MAX(id) FROM texts) - ?", (MAX_ROWS,))

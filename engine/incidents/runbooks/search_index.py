@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.core.io.files import open_or_recreate_database
+from engine.core.io.sqlite_files import open_or_recreate_database
 from engine.incidents.runbooks.entry import (
     RunbookQuery,
     SearchEntry,

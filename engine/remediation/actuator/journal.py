@@ -17,7 +17,7 @@ import structlog
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import ActionKey, ExecutorReport
-from engine.core.io.sqlite_files import disk_error_message, is_disk_error
+from engine.core.io.sqlite_files import check_integrity, disk_error_message, is_disk_error
 from engine.core.types import InstanceId, OutcomeKind
 from engine.remediation.actuator.authorization import ActionRequest, ExecutionConditions, steps_of
 
@@ -92,6 +92,7 @@ class ActionJournal:
             Malformed: The file is not a journal.
         """
         try:
+            check_integrity(path)
             self._db = sqlite3.connect(path, isolation_level=None)
             self._db.execute("PRAGMA journal_mode=WAL")
             self._db.execute("PRAGMA synchronous=FULL")

@@ -14,7 +14,7 @@ import msgspec
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import ActionKey, ExecutorReport
-from engine.core.io.sqlite_files import disk_error_message, is_disk_error
+from engine.core.io.sqlite_files import check_integrity, disk_error_message, is_disk_error
 from engine.core.types import InstanceId, SetParameter
 from engine.platforms.custom_parameters import ObservedValue
 from engine.remediation.resources.instances import KnownInstance
@@ -82,6 +82,7 @@ class ExecutorStore:
         """
         self.folder = path.parent
         try:
+            check_integrity(path)
             self._db = sqlite3.connect(path, isolation_level=None)
             self._db.execute("PRAGMA journal_mode=WAL")
             self._db.execute("PRAGMA synchronous=FULL")

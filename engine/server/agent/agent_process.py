@@ -32,6 +32,7 @@ from engine.consensus.cluster.policy import Rules
 from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
 from engine.consensus.ledger.epoch_file import read_epoch_configs
+from engine.consensus.ledger.integrity import move_aside_if_damaged
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, start_ledger_from_snapshot
 from engine.consensus.ledger.sqlite import SqliteLedger
@@ -135,6 +136,7 @@ class Agent:
         self._has_new_entry = asyncio.Event()
         self._another_fleet = asyncio.Event()
         self._saying: set[asyncio.Task[int]] = set()
+        move_aside_if_damaged(folder / "ledger.sqlite")
         self._store = SqliteLedger(folder / "ledger.sqlite", genesis)
         # Use the engine's snapshot if this agent lost its ledger. At bootstrap there is none yet.
         start_ledger_from_snapshot(

@@ -115,7 +115,6 @@ KINDS = (
     DataFileKind("engine/proposal-texts.sqlite", "the texts of API clients' proposals", 16 * MIB, "the engine: 1,000 texts"),
     DataFileKind("engine/incident-evidence/**", "incidents' snapshots of processes and stacks", 32 * MIB, "the engine: 500 snapshots"),
     DataFileKind("engine/changes.sqlite", "the change log, with masked secrets", None, "[changes] max_size_mb"),
-    DataFileKind("engine/changes.damaged", "a change log that was damaged", None, "overwritten", False),
     DataFileKind("engine/handover.jsonl", "sent notifications", MIB, "an earlier release; only read"),
     DataFileKind("engine/host-outages.json", "the outages of the engine's host", 2 * MIB, "the engine: 500 outages"),
     DataFileKind("engine/events.cursor", "the position of the last event sent", KIB, "overwritten"),
@@ -133,6 +132,7 @@ KINDS = (
     DataFileKind("bus/**", "the bus's users", MIB, "overwritten", False),
     _log("fleet/logs/*.out", "logs of the demo shop"),
     DataFileKind("fleet/**", "the demo shop", 4 * GIB, f"{COMMAND} demo, for as long as it runs", False),
+    DataFileKind("**/*.damaged", "a damaged SQLite file that was moved aside", None, "one for each file; you may delete it", False),
     DataFileKind("**/lock", "a process lock", 0, "always empty", False),
     DataFileKind("**/*.lock", "a process lock", 0, "always empty", False),
 )  # fmt: skip

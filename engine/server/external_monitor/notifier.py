@@ -18,7 +18,7 @@ from engine.core.io.toml_files import read_toml
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Signer
 from engine.notify.engine_status import EngineStatusReport
-from engine.notify.journal import DeliveryJournal
+from engine.notify.journal import DeliveryJournal, open_journal
 from engine.notify.message import NotificationMessage
 from engine.notify.secrets import Secrets, variable_of
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
@@ -84,7 +84,7 @@ async def _run(folder: Path, create: Callable[..., Notifier], clock: Clock) -> N
     paths = DataPaths(folder)
     paths.make_private(paths.teller)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
-    with closing(DeliveryJournal(paths.teller_journal)) as journal:
+    with closing(open_journal(paths.teller_journal)) as journal:
         async with aiohttp.ClientSession() as session:
             await create(paths, signer, journal, session, clock).run()
 

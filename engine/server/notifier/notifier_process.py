@@ -36,7 +36,7 @@ from engine.notify.dispatcher import ChannelProfile, Dispatcher
 from engine.notify.engine_socket import serve_engine
 from engine.notify.engine_status import EngineStatusReport, NotifierReply
 from engine.notify.heartbeat import Heartbeat
-from engine.notify.journal import DeliveryJournal
+from engine.notify.journal import DeliveryJournal, open_journal
 from engine.notify.message import NotificationMessage, message_of
 from engine.notify.message import format_time_of_day as time_of_day
 from engine.notify.responses import NotificationResponse
@@ -122,7 +122,7 @@ async def run_notifier(paths: DataPaths) -> None:
         log.warning("secret_not_used", why=str(error))
     await AWS_SECRETS.prefetch(*SECRET_VARIABLES, timeout_s=SECRETS_WAIT_S)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
-    with closing(DeliveryJournal(paths.teller_journal)) as journal:
+    with closing(open_journal(paths.teller_journal)) as journal:
         async with aiohttp.ClientSession() as session:
             teller = Notifier(paths, orders, signer, journal, session, SystemClock())
             current_scheduler().allow_idle()

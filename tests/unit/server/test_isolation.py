@@ -14,8 +14,9 @@ from engine.cli import CommandError, fleet
 from engine.cli.doctor_isolation import replaceable_files
 from engine.config.loader import copy_settings, prepare
 from engine.core.codec import Malformed
-from engine.core.io.files import open_or_recreate_database, replace_file
+from engine.core.io.files import replace_file
 from engine.core.io.shared_files import EXCHANGE_VARIABLE, INBOX, OUTBOX, read_file, remove_file
+from engine.core.io.sqlite_files import open_or_recreate_database
 from engine.core.net.token import read_token
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer

@@ -15,6 +15,7 @@ from engine.cli.finding import DoctorStatus
 from engine.cli.incident import default_data_dir
 from engine.consensus.ledger.follower import LedgerFault
 from engine.consensus.ledger.gaps import Gap, find_gap
+from engine.consensus.ledger.integrity import move_aside_if_damaged
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
@@ -169,3 +170,21 @@ def test_commands_find_the_instance_that_restore_says_to_start(
     assert main.main(["engine", "--run-dir", str(new)]) == 0
     assert found == [new] * 3
     assert live_instances() == []
+
+
+@pytest.mark.parametrize("is_row", [False, True])
+def test_a_corrupt_ledger_is_moved_aside_only_once(run: DataPaths, is_row: bool) -> None:
+    ledger, aside = run.engine_ledger, run.engine_ledger.with_suffix(".damaged")
+    move_aside_if_damaged(ledger)
+    assert not aside.exists()
+    damage(run, f"UPDATE entries SET entry = {'zeroblob(9)' if is_row else 'entry'}")
+    content = ledger.read_bytes() if is_row else ledger.read_bytes()[:4096] + b"\xff" * 16384
+    ledger.write_bytes(content)
+
+    move_aside_if_damaged(ledger)
+    assert not ledger.exists()
+    ledger.write_bytes(b"no ledger" * 1000)
+    move_aside_if_damaged(ledger)
+
+    assert ledger.exists()
+    assert aside.read_bytes() == content
