@@ -43,13 +43,14 @@ def machine_collectors(
     ``tracked_files`` are the patterns in ``[changes.files]``. A single run compares pages with
     those that an instance has stored in ``learned_dir``.
     """
+    state_dir = synthetic.state_dir if synthetic else None
     if config.host:
-        yield from host_collectors(config.expendable)
+        yield from host_collectors(config.expendable, state_dir)
     yield from datastore_collectors(services, config.datastore, credentials_dir)
     yield from synthetic_collectors(services, config, synthetic or SyntheticInputs())
     yield from map(PluginCollector, config.command)
     access_logs = TrafficCollector(config.traffic, traffic)
-    state_dir, sockets = synthetic.state_dir if synthetic else None, SocketCollector()
+    sockets = SocketCollector()
     if services:
         yield sockets
     if services and config.map:

@@ -2,6 +2,7 @@
 
 import posixpath
 from collections.abc import Sequence
+from pathlib import Path
 
 from engine.checks.collector import Collector
 from engine.checks.host.read.clock import ClockCollector
@@ -12,7 +13,9 @@ from engine.checks.host.read.resources import ResourceCollector
 from engine.checks.host.read.tables import TableCollector
 
 
-def host_collectors(expendable: Sequence[str] = ()) -> list[Collector]:
+def host_collectors(
+    expendable: Sequence[str] = (), state_dir: Path | None = None
+) -> list[Collector]:
     """Return the collectors that run on every machine.
 
     Network filesystems have their own collector, because one that hangs must not hide a full disk.
@@ -20,8 +23,8 @@ def host_collectors(expendable: Sequence[str] = ()) -> list[Collector]:
     """
     allowed = AllowList(named=tuple(map(posixpath.normpath, expendable)))
     return [
-        DiskCollector(network=False, allowed=allowed),
-        DiskCollector(network=True),
+        DiskCollector(network=False, allowed=allowed, state_dir=state_dir),
+        DiskCollector(network=True, state_dir=state_dir),
         ResourceCollector(),
         TableCollector(),
         DnsCollector(),

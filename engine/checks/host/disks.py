@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.checks.container_commands import exec_prefix
-from engine.checks.host.forecast import CONDITION, Forecaster
+from engine.checks.host.forecast import CONDITION, Forecaster, Plateau
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.wording import counted, size
 from engine.core.types import FaultKind
@@ -180,6 +180,8 @@ class DiskEvaluator:
 
     def __init__(self) -> None:
         self._trends: dict[tuple[str, str], Forecaster] = {}
+        self.plateaus: dict[str, Plateau] = {}
+        """By resource and mount point, because a device may get another number at the next boot."""
         self._forecast_full: set[tuple[str, str]] = set()
         self._was_writable: set[str] = set()
         self._filling: set[tuple[str, str]] = set()
@@ -233,7 +235,11 @@ class DiskEvaluator:
             return None
         key, is_space, used = (disk.mount.device, resource), resource == "space", 1 - free / total
         trend = self._trends[key] = self._trends.get(key) or Forecaster()
+        name = f"{resource} of {disk.mount.path}"
+        trend.plateau = self.plateaus.pop(name, Plateau())
         ahead, at_most = trend.step(now_ms, total - free, total), _failure_severity(disk)
+        if trend.plateau.share:
+            self.plateaus[name] = trend.plateau
         if ahead and ahead.is_critical:
             self._forecast_full.add(key)
         elif key not in self._full:

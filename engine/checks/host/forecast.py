@@ -19,7 +19,11 @@ RELIEF_SHARE = 0.05
 """A forecast ends at once when this share of the limit is freed."""
 MAX_HOLD_MS = HOUR_MS
 MAX_PLATEAU_SHARE = 0.9
-"""Growth that has stopped by itself before, as that of a backup does, is excused up to this share."""
+"""Growth that has ended before, as that of a backup does, is excused up to this share."""
+NEARLY_FULL_SHARE = 0.95
+"""Growth that has reached this share was not harmless."""
+FORGET_PLATEAU_MS = 35 * DAY_MS
+"""Long enough to remember a monthly job."""
 CONDITION = (
     "A [forecast](prevention.md#forecasts) that steady growth will reach the limit is a warning "
     "up to 7 days ahead, and critical from 5 minutes to 4 hours ahead."
@@ -62,6 +66,13 @@ class Forecast(NamedTuple):
         return f"in about {duration(self.left_ms)}"
 
 
+class Plateau(NamedTuple):
+    """The used share up to which growth is known to end without harm."""
+
+    share: float = 0.0
+    at_ms: int = 0
+
+
 class _Confirmed(NamedTuple):
     forecast: Forecast
     free: int
@@ -79,7 +90,9 @@ class Forecaster:
         self._recent = {it: deque[tuple[int, int]](maxlen=3) for it in horizons}
         """The times and the usages of a few readings from the newest part of each window."""
         self._first: tuple[int, int] | None = None
-        self._plateau = 0.0
+        self._peak = 0.0
+        """The highest used share during the present forecast."""
+        self.plateau = Plateau()
 
     @property
     def growth_per_s(self) -> float:
@@ -93,7 +106,11 @@ class Forecaster:
         """
         free, found = max(0, limit - used - others), list[_Confirmed]()
         first = self._first = self._first or (used, others)
-        is_excused = used <= self._plateau * limit or others - first[1] > max(0, used - first[0])
+        if now_ms - self.plateau.at_ms > FORGET_PLATEAU_MS:
+            self.plateau = Plateau()
+        is_excused = used <= self.plateau.share * limit or others - first[1] > max(
+            0, used - first[0]
+        )
         for horizon, trend in self._trends.items():
             trend.add(now_ms, -used)
             is_growing = self._still_grows(horizon, now_ms, used)
@@ -106,10 +123,19 @@ class Forecaster:
         if (last := self._last) and 0 <= now_ms - last.at_ms < last.hold_ms:
             found += [last] * (free - last.free < RELIEF_SHARE * limit)
         self._last = max(found, key=lambda it: it.forecast.severity, default=None)
-        is_over = self._last is None or not self._last.forecast.is_critical
-        if last and last.forecast.is_critical and is_over and free <= last.free and limit > 0:
-            self._plateau = min(MAX_PLATEAU_SHARE, used / limit + RELIEF_SHARE / 2)
+        if last and limit > 0:
+            self._peak = max(self._peak, used / limit)
+            is_calmer = self._last is None or self._last.forecast.severity < last.forecast.severity
+            if is_calmer or free - last.free >= RELIEF_SHARE * limit:
+                self._learn_plateau(now_ms)
         return self._last.forecast if self._last else None
+
+    def _learn_plateau(self, now_ms: int) -> None:
+        """Note where growth has ended, whether the resource is still in use or has been freed."""
+        share = min(MAX_PLATEAU_SHARE, self._peak + RELIEF_SHARE / 2)
+        if self.plateau.share - RELIEF_SHARE < share and self._peak < NEARLY_FULL_SHARE:
+            self.plateau = Plateau(max(share, self.plateau.share), now_ms)
+        self._peak = 0.0
 
     def _still_grows(self, horizon: Horizon, now_ms: int, used: int) -> bool:
         """Record a reading, and check that the window's growth has not just ended."""

@@ -26,6 +26,7 @@ from engine.checks.host.disks import (
 from engine.checks.host.forecast import Forecaster
 from engine.checks.host.leaks import LeakTracker, LimitUsage
 from engine.checks.host.memory import MemoryReading, ServiceMemory
+from engine.checks.host.read.disks import DiskCollector
 from engine.checks.host.read.large_files import LargeFileFinder
 from engine.checks.host.read.limits import LimitReader
 from engine.checks.model import FindingSeverity
@@ -107,6 +108,7 @@ def test_only_the_growing_service_is_blamed_for_the_memory_of_the_host():
     assert "in about 55 s" in found[0].summary
 
 
+@pytest.mark.programs("prlimit")
 def test_the_limits_of_a_real_process_and_its_cgroup_are_read_but_not_those_of_a_job():
     code = "kept = bytearray(50 << 20); print(flush=True); input()"
     argv = ("prlimit", "--nofile=20", "--data=200000000", sys.executable, "-c", code)
@@ -215,6 +217,45 @@ def test_growth_that_has_stopped_before_is_critical_only_beyond_that_level():
     assert is_ever_critical(forecaster, backup)
     assert not is_ever_critical(forecaster, backup, 10**8)
     assert is_ever_critical(forecaster, range(6_000, 8_800, 100), 2 * 10**8)
+
+
+@pytest.mark.parametrize("kept", [0, 1, 5])
+def test_growth_that_is_freed_again_is_critical_only_the_first_time(kept):
+    forecaster = Forecaster()
+    pages = []
+    for day in range(60):  # The rest of the data grows slowly.
+        base = 6_000 + 5 * day
+        dump = [*range(base, base + 2_300, 100), *[base + 2_300] * kept, *[base] * 30]
+        pages.append(is_ever_critical(forecaster, dump, day * 1_000 * DAY))
+    assert pages == [True] + [False] * 59
+    assert is_ever_critical(forecaster, range(6_000, 9_200, 100), 60 * 1_000 * DAY)
+
+
+def test_growth_that_has_filled_the_resource_or_is_long_ago_excuses_nothing():
+    filled, old = Forecaster(), Forecaster()
+    assert is_ever_critical(filled, [*range(6_000, 10_001, 100), *[6_000] * 30])
+    assert is_ever_critical(old, [*range(6_000, 8_400, 100), *[6_000] * 30])
+    assert is_ever_critical(filled, range(6_000, 8_000, 100), 1_000 * DAY)
+    assert is_ever_critical(old, range(6_000, 8_000, 100), 40_000 * DAY)
+
+
+def test_the_harmless_level_of_a_disk_outlasts_a_restart(tmp_path, monkeypatch):
+    mount, severities = Mount("0:1", "/", "ext4", is_writable=True, is_frozen=False), []
+
+    def read(_self, _table, _root, _parsed, found):
+        found["0:1"] = ("", Filesystem(mount=mount, total_bytes=LIMIT, free_bytes=free))
+
+    monkeypatch.setattr(DiskCollector, "_read", read)
+    monkeypatch.setattr(DiskCollector, "_with_files", lambda _self, _root, _disk, found, _: found)
+    for day in (1, 2):
+        collector, found = DiskCollector(network=False, state_dir=tmp_path), []
+        for step, percent in enumerate([*range(50, 85), 50, 50]):
+            free = (100 - percent) * 10_000
+            found += collector.collect(
+                CheckContext(now_ms=day * 1_000 * DAY + 5_000 * step)
+            ).findings
+        severities.append(max(finding.severity for finding in found))
+    assert severities == [CRITICAL, FindingSeverity.WARNING]
 
 
 def test_a_service_is_not_restarted_because_another_has_filled_the_host():

@@ -5,6 +5,7 @@ import os
 import re
 from collections import Counter
 from collections.abc import Iterator
+from pathlib import Path
 
 from msgspec.structs import replace
 
@@ -17,9 +18,11 @@ from engine.checks.collector import (
 )
 from engine.checks.host import disks
 from engine.checks.host.disks import DiskEvaluator, Filesystem, Mount, parse_mounts, with_files
+from engine.checks.host.forecast import Plateau
 from engine.checks.host.read import proc
 from engine.checks.host.read.expendable import AllowList, CleanupFinder
 from engine.checks.host.read.large_files import LargeFileFinder
+from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CheckFinding, CollectorStatus, FindingSeverity, HostUsage
 from engine.host import files
 from engine.host.processes import proc_link, proc_path, proc_text, root_of
@@ -39,13 +42,17 @@ class DiskCollector(Collector):
 
     checks = tuple(it.id for it in (*disks.CHECKS, disks.DELETED_LOG))
 
-    def __init__(self, *, network: bool, allowed: AllowList | None = None) -> None:
+    def __init__(
+        self, *, network: bool, allowed: AllowList | None = None, state_dir: Path | None = None
+    ) -> None:
         """Create the collector. With ``allowed``, its findings list the files that may be deleted."""
         self.cleanups = CleanupFinder(allowed) if allowed else None
         self.name = "network filesystems" if network else "disks"
         self.interval_s, self.deep_interval_s = (60.0, 20.0) if network else (5.0, 2.0)
         self._network = network
         self._evaluator = DiskEvaluator()
+        file = "network-plateaus.json" if network else "plateaus.json"
+        self._plateaus, self._is_loaded = StoredValue(state_dir, file, dict[str, Plateau]), False
         self._finders: dict[tuple[str, str], LargeFileFinder] = {}
         self._mounts: dict[str, list[Mount]] = {}
         """The parsed form of each mount table that the last run read."""
@@ -82,7 +89,11 @@ class DiskCollector(Collector):
             replace(it, writers=tuple(sorted(self._writers.get(device, ()))))
             for device, (_, it) in found.items()
         ]
+        if not (self._is_loaded or context.once):
+            self._evaluator.plateaus, self._is_loaded = self._plateaus.load(), True
         judged = self._evaluator.evaluate(filesystems, context.now_ms)
+        if self._is_loaded and (plateaus := self._evaluator.plateaus):
+            self._plateaus.save(plateaus, dict(plateaus), context.now_ms)
         wanted = {(it.mount.device, finding.check) for it, finding in judged}
         self._finders = {key: it for key, it in self._finders.items() if key in wanted}
         if self.cleanups is not None:
