@@ -90,10 +90,21 @@ def _get_nested(container: Mapping[str, Any], *way: str) -> Any:  # noqa: ANN401
 
 
 def _is_finished_job(container: Mapping[str, Any]) -> bool:
-    """Check whether a container is a finished job: it exited with 0 and has no restart policy."""
+    """Check whether a container has ended, and was not meant to keep running.
+
+    That holds after exit code 0, and for a command in the foreground that no client can reach.
+    """
     policy = _get_nested(container, "HostConfig", "RestartPolicy", "Name") or "no"
-    ended = _get_nested(container, "State", "Status") in {*_ENDED, "created"}
-    return ended and policy == "no" and not _get_nested(container, "State", "ExitCode")
+    if policy != "no" or _get_nested(container, "State", "Status") not in {*_ENDED, "created"}:
+        return False
+    labels = _get_nested(container, "Config", "Labels") or {}
+    is_service = (
+        not _get_nested(container, "Config", "AttachStdout")
+        or _get_nested(container, "HostConfig", "PortBindings")
+        or f"{COMPOSE}service" in labels
+        or _routed_names(labels)
+    )
+    return not (is_service and _get_nested(container, "State", "ExitCode"))
 
 
 def _service(

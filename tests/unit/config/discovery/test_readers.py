@@ -7,6 +7,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from engine.config.discovery.calls import infer_calls
 from engine.integrations.docker import inventory as from_docker
 from engine.integrations.kubernetes import inventory as from_kubernetes
@@ -144,6 +146,23 @@ def _container(**config: object) -> dict[str, object]:
         "Config": config,
         "NetworkSettings": {"Ports": ports},
     }
+
+
+@pytest.mark.parametrize(
+    ("config", "host_config", "is_service"),
+    [
+        ({"AttachStdout": True}, {}, False),
+        ({}, {}, True),
+        ({"AttachStdout": True}, {"RestartPolicy": {"Name": "on-failure"}}, True),
+        ({"AttachStdout": True}, {"PortBindings": {"80/tcp": [{"HostPort": "80"}]}}, True),
+        ({"AttachStdout": True, "Labels": {"caddy": "wiki.example.test"}}, {}, True),
+        ({"AttachStdout": True, "Labels": {"com.docker.compose.service": "db"}}, {}, True),
+    ],
+)
+def test_the_container_of_a_failed_command_is_no_service(config, host_config, is_service):
+    ended = {"State": {"Status": "exited", "ExitCode": 2}, "HostConfig": host_config}
+
+    assert bool(from_docker.services([_container(**config) | ended])) is is_service
 
 
 def test_a_health_check_url_that_contains_a_secret_is_not_saved() -> None:
