@@ -39,12 +39,14 @@ JOB_UNFINISHED = _job_check(
     "A scheduled job does not finish",
     "The finding is a warning if a run lasts for two periods or six hours, and three times as long "
     "as earlier runs. It is critical if the run is then blocked for 3 minutes "
-    "(10 by a monitored service without a blocking lock), or idle for 30.",
+    "(10 by a monitored service without a blocking lock), or idle for 30. "
+    "A worker that its schedule keeps alive is not reported.",
 )
 JOB_OUTPUT = _job_check(
     "output",
     "The output of a scheduled job is missing or too small",
-    "The finding is a warning if a run writes none of its usual files, or a fifth of the usual size. "
+    "The finding is a warning if a run writes none of its usual files, or a fifth of the usual size, "
+    "or if two runs in a row print an error. "
     "With an error, a lock or an empty archive as evidence, it becomes critical like `job.missed`.",
 )
 WORKER_STALLED = Check(

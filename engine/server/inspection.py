@@ -376,7 +376,9 @@ def _failed_services(
         state = states.get(service.name)
         if state is None or state.on_purpose:
             continue
-        if not state.alive and state.exit not in ("", CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND):
+        # The orchestrator knows which exit codes its settings accept.
+        is_done = service.job and state.phase is OrchestratorPhase.ENDED
+        if not (state.alive or is_done or state.exit in ("", CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND)):
             what = "failed in its last run" if service.job else "is not running"
             summary = f"{service.name} {what} ({state.exit})."
             is_critical = not service.job

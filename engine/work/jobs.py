@@ -14,7 +14,6 @@ from engine.checks.work import JOB_FAILED, JOB_MISSED, JOB_OUTPUT, JOB_UNFINISHE
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.walk.errors import LoggedError, quoted
 from engine.work.log_lines import (
-    after_success,
     ends_with_error,
     error_in,
     is_success,
@@ -116,11 +115,11 @@ def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str 
 
 
 def _ended(reading: JobReading) -> list[JobRun]:
-    """Return the ended runs, without those that have silently given way to an earlier one."""
+    """Return the ended runs, without the skipped ones and those that gave way to an earlier one."""
     found, busy_ms = list[JobRun](), 0.0
     for it in reading.job.runs:
         gives_way = (it.ended_ms or it.started_ms) <= busy_ms and it.started_ms + SLACK_MS < busy_ms
-        if not it.pid and not (gives_way and it.failure and not it.lines):
+        if not (it.pid or it.is_skipped) and not (gives_way and it.failure and not it.lines):
             found.append(it)
         busy_ms = max(busy_ms, math.inf if it.pid else it.ended_ms * (not it.failure))
     return found
@@ -160,9 +159,8 @@ def _unfinished(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem
     limit_ms = max(MIN_OVERRUN_MS, periods_ms, 3 * memory.longest_ms)
     if not running or (age_ms := now_ms - running[0].started_ms) < limit_ms:
         return None
-    # An entry may exist to keep a daemon running.
     is_stuck = wait is not None and (bool(job.unit) or not wait.is_socket)
-    if not (is_stuck or memory.has_worked or running[1:] or job.runs[0] is not running[0]):
+    if not running[1:] and _keeps_worker_alive(reading, memory, now_ms, is_stuck=is_stuck):
         return None
     idle_ms = now_ms - memory.activity[1]
     # A long query looks the same as a server that hangs.
@@ -184,6 +182,21 @@ def _unfinished(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem
     )
 
 
+def _keeps_worker_alive(
+    reading: JobReading, memory: JobMemory, now_ms: int, *, is_stuck: bool
+) -> bool:
+    """Check whether a long run is a worker, which the schedule only replaces after it has ended."""
+    job = reading.job
+    if 0 < job.period_ms <= FREQUENT_MS and now_ms - reading.logged_ms < MIN_OVERRUN_MS:
+        return True
+    if is_stuck:
+        return False
+    has_ended_before = memory.has_worked or not job.runs[0].pid
+    return (
+        reading.starts_worker or not has_ended_before or 0 < 2 * job.period_ms < memory.longest_ms
+    )
+
+
 def _failed(reading: JobReading) -> _Problem | None:
     failed = list(takewhile(_has_failed, reversed(_ended(reading))))
     if failed:
@@ -197,11 +210,9 @@ def _failed(reading: JobReading) -> _Problem | None:
 
 
 def _erring(reading: JobReading) -> _Problem | None:
-    """Find repeated errors that a wrapper's exit status or a final hint conceals."""
-    runs = list(
-        takewhile(lambda it: error_in(after_success(it.lines)[-3:]), reversed(_ended(reading)))
-    )
-    clause = f"ended its last {len(runs)} runs with an error message"
+    """Find repeated errors that a wrapper's exit status or its closing line conceals."""
+    runs = list(takewhile(lambda run: error_in(run.lines), reversed(_ended(reading))))
+    clause = f"reported an error in each of its last {len(runs)} runs"
     return _Problem(JOB_OUTPUT, clause, len(runs), _own_words(reading), False) if runs[1:] else None
 
 
@@ -304,21 +315,20 @@ def _skipped(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem | 
 
 
 def _learned(reading: JobReading, memory: JobMemory, problem: _Problem | None) -> JobMemory:
-    runs = list(takewhile(lambda it: not it.pid, reading.job.runs))
+    runs = [run for run in takewhile(lambda it: not it.pid, reading.job.runs) if not run.is_skipped]
     if problem is not None and problem.check is JOB_OUTPUT:
         runs = runs[: -problem.runs]
     good = [it for it in runs if not _has_failed(it)]
     # Without a status or any output, an earlier run may have had the present problem too.
     clean = [it for it in good if it.failure == "" or (it.lines and not error_in(it.lines))]
     proven = [it for it in clean if it.failure == "" or any(map(is_success, it.lines[-3:]))]
+    # A job that fails may have written a part of its file, so a file proves no success.
     written = [it.good_ms for it in memory.outputs.values() if it.is_regular]
     if problem is not None and problem.check is JOB_FAILED and problem.runs:
         written = [
             it for it in written if it < _ended(reading)[-problem.runs].started_ms - SLACK_MS
         ]
-    succeeded_ms = max(
-        (memory.succeeded_ms, *written, *(it.ended_ms or it.started_ms for it in proven))
-    )
+    succeeded_ms = max((memory.succeeded_ms, *(it.ended_ms or it.started_ms for it in proven)))
     lengths = (it.ended_ms - it.started_ms for it in good if it.started_ms > memory.critical_ms)
     skips = _skips(reading, memory)
     is_excused = problem is None or (problem.check is JOB_OUTPUT and not problem.is_proven)
@@ -326,7 +336,7 @@ def _learned(reading: JobReading, memory: JobMemory, problem: _Problem | None) -
         memory,
         reported=memory.reported if problem else tuple(_reported(reading)),
         succeeded_ms=succeeded_ms,
-        has_worked=memory.has_worked or bool(succeeded_ms or clean or (good and problem is None)),
+        has_worked=memory.has_worked or bool(any(written) or clean or (good and problem is None)),
         longest_ms=max((memory.longest_ms, *lengths)),
         usual_skips=max(memory.usual_skips, 0 if skips else memory.skips),
         skips=skips if is_excused and max(written, default=0) > memory.critical_ms else 0,
@@ -342,7 +352,9 @@ def _state(
     is_good = bool(ended) and memory.succeeded_ms + SLACK_MS >= ended[-1].started_ms
     state = Availability.UP if is_good else Availability.UNKNOWN
     if running := next((it for it in job.runs if it.pid), None):
-        return state, f"running for {duration(max(0, now_ms - running.started_ms))}"
+        age_ms = max(0, now_ms - running.started_ms)
+        is_stale = age_ms > max(MIN_OVERRUN_MS, 2 * job.period_ms)  # An old success says little.
+        return Availability.UNKNOWN if is_stale else state, f"running for {duration(age_ms)}"
     if job.remark or not ended:
         return Availability.UNKNOWN, job.remark or "no run is on record"
     written = (
@@ -350,13 +362,15 @@ def _state(
         for it in memory.outputs.values()
         if it.is_regular and it.run_ms == ended[-1].started_ms
     )
-    if is_good and (file := next(written, None)):
-        return state, f"wrote {size(file.size)} to {file.path}"
+    if error := error_in(ended[-1].lines):
+        result = "it exited with 0" if ended[-1].failure == "" else "its result is not checked"
+        return Availability.UNKNOWN, f"reported {quoted(error)}; {result}"
+    offer = "" if job.is_packaged else f"; {HEARTBEAT_OFFER}"
+    if file := next(written, None):
+        doubt = "" if is_good else f", but its result is not checked{offer}"
+        return state, f"wrote {size(file.size)} to {file.path}{doubt}"
     if is_good:
         return state, "succeeded" if ended[-1].failure == "" else "its output reports success"
-    if error := error_in(ended[-1].lines):
-        return state, f"reported {quoted(error)}; its result is not checked"
-    offer = "" if job.is_packaged else f"; {HEARTBEAT_OFFER}"
     return state, f"it starts, but its result is not checked{offer}"
 
 

@@ -28,6 +28,11 @@ _SUCCESS = re.compile(
 )
 
 
+_IDLE = re.compile(
+    r"(?i)alive|heartbeat|health|\bping|\bidle|waiting|nothing|\bno \w|(?<![\w.:])0 [a-z]"
+)
+
+
 def is_trace(line: str) -> bool:
     """Check whether a line only continues a message."""
     return _TRACE.match(line) is not None
@@ -63,6 +68,11 @@ def reported_bytes(lines: Sequence[str]) -> int | None:
 def is_success(line: str) -> bool:
     """Check whether a line reports finished work."""
     return _SUCCESS.search(line) is not None and not (is_trace(line) or is_error(line))
+
+
+def reports_work(line: str) -> bool:
+    """Check whether a worker's line reports a finished job, and not only that its loop runs."""
+    return is_success(line) and not _IDLE.search(line)
 
 
 def after_success(lines: Sequence[str]) -> list[str]:

@@ -28,6 +28,8 @@ class JobRun(msgspec.Struct, frozen=True, kw_only=True):
     """How it failed, such as ``exit code 1``. Empty after a success, and None without a record."""
     lines: tuple[str, ...] = ()
     """The end of its output."""
+    is_skipped: bool = False
+    """Whether the scheduler reports that a condition has left the work out."""
 
 
 class ScheduledJob(msgspec.Struct, frozen=True, kw_only=True):
@@ -130,5 +132,9 @@ class JobReading(msgspec.Struct, frozen=True, kw_only=True):
     """What the oldest unfinished run waits for."""
     activity: int = 0
     """A number that changes while that run computes, reads or writes."""
+    logged_ms: int = 0
+    """When that run last logged anything, unless that was an error."""
+    starts_worker: bool = False
+    """Whether the command or its script starts the worker of a job queue."""
     blocker: str = ""
     """A sentence on a lock that blocks queries in the data store for which it waits."""

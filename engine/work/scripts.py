@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 MAX_PATHS, MAX_VARIABLES, MAX_VALUE_CHARS = 32, 200, 300
-MAX_EXPANSIONS = 500
+MAX_EXPANSIONS, MAX_LINE_CHARS = 500, 1_000
 _COMMENT = re.compile(r"(?m)^[ \t]*#.*")
 _SUBSTITUTION = re.compile(r"\$\([^()\n]{0,200}\)|`[^`\n]{0,200}`")
 _ASSIGNMENT = re.compile(r"""(?<![^\s;])([A-Za-z_]\w{0,60}) ?= ?["']?([^\s;"']{1,300})""")
@@ -35,6 +35,12 @@ _WRAPPER = re.compile(
     r"|(?:python|php|perl|ruby|node)[\d.]*|[-\d].*|.*=.*|!|if|then|else|\w+-cat"
 )
 _PREPARATION = frozenset({"cd", "test", "[", ".", "source", "sleep", "umask", "export", "command"})
+_CONDITION = re.compile(
+    r"(?:^|[;&(] *)(?:! *)?(?:/usr)?(?:/bin/)?"
+    r"(?:(?:\[\[?|test) (?!-x )|\(\(|(?:expr|grep|pgrep|pidof|mountpoint|on_ac_power)\b"
+    r"|systemctl [^;&|]{0,40}is-active )[^;&]{0,300}&&(?:[^;{]|\{[^{}]{0,300}\})*;?$"
+)
+"""A test without effects before ``&&``. One for the program itself fails only if something is broken."""
 
 
 class Mentions(NamedTuple):
@@ -94,6 +100,12 @@ def program_of(command: str, variables: Mapping[str, str]) -> str:
             if found := next((it for it in own if not _LOCK.search(it)), ""):
                 return found
     return ""
+
+
+def ends_with_condition(text: str) -> bool:
+    """Check whether a false test, as in ``[ $(date +%d) = 01 ] && report``, makes a script exit with 1."""
+    lines = text.replace("\\\n", " ").strip().splitlines()
+    return bool(lines) and _CONDITION.search(lines[-1].strip()[:MAX_LINE_CHARS]) is not None
 
 
 def mentions_in(command: str, script: str, directory: str) -> Mentions:

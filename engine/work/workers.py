@@ -34,6 +34,8 @@ class WorkerLog(NamedTuple):
     """The newest decisive error, redacted and in quotation marks."""
     unread: str = ""
     """Why lines may be missing."""
+    idle_kinds: tuple[int, ...] = ()
+    """The kinds of which no line reports finished work, such as ``still alive``."""
 
 
 class Partner(NamedTuple):
@@ -70,6 +72,8 @@ class WorkerMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """What has been learned about one worker."""
 
     rhythms: dict[int, Rhythm] = {}
+    working_kinds: frozenset[int] = frozenset()
+    """The kinds among ``rhythms`` that have reported finished work."""
     errors_ms: tuple[int, ...] = ()
     erring_ms: int = 0
     """When the present series of errors began."""
@@ -125,9 +129,12 @@ def with_log(
             errors, erring_ms = [at_ms], at_ms
         elif at_ms - errors[-1] >= 1_000:  # One failure often logs several errors.
             errors.append(at_ms)
+    rhythms = with_lines(recent, log.lines)
+    working = {kind for _, kind in log.lines}.difference(log.idle_kinds) | memory.working_kinds
     memory = replace(
         memory,
-        rhythms=with_lines(recent, log.lines),
+        rhythms=rhythms,
+        working_kinds=frozenset(working.intersection(rhythms)),
         errors_ms=tuple(errors[-MAX_ERRORS:]),
         erring_ms=erring_ms,
         error=log.error or memory.error,
@@ -207,10 +214,12 @@ def _on_time(name: str, memory: WorkerMemory, now_ms: int, *, once: bool) -> Wor
         regular = (it.last_ms for it in memory.rhythms.values() if it.is_regular)
         health = replace(health, detail=detail, succeeded_ms=min(regular, default=0))
         return WorkerVerdict(memory, health, finding)
-    if gaps := [it.gap_ms for it in memory.rhythms.values() if it.is_regular]:
-        detail = f"logs about every {_period(min(gaps))}"
+    gaps = {kind: rhythm.gap_ms for kind, rhythm in memory.rhythms.items() if rhythm.is_regular}
+    if working := [gaps[kind] for kind in memory.working_kinds if kind in gaps]:
+        detail = f"logs about every {_period(min(working))}"
         return WorkerVerdict(memory, replace(health, state=Availability.UP, detail=detail))
-    detail = f"progress not checked: its log has no regular line; {HEARTBEAT_OFFER}"
+    reason = "no regular line reports finished work" if gaps else "its log has no regular line"
+    detail = f"progress not checked: {reason}; {HEARTBEAT_OFFER}"
     return WorkerVerdict(memory, replace(health, detail=detail))
 
 

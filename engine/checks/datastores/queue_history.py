@@ -63,7 +63,7 @@ class QueueHistory:
         for queue in queues[:MAX_QUEUES]:
             key = (queue.system, queue.name)
             progress = self._queues[key] = earlier.get(key) or QueueProgress(
-                queue, now_ms, active_ms=now_ms, released_ms=now_ms
+                queue, now_ms, now_ms, active_ms=now_ms, released_ms=now_ms
             )
             progress.advance(queue, now_ms)
             severity = progress.first_severity(now_ms) if once else progress.stall_severity(now_ms)
@@ -100,6 +100,10 @@ def _health(
         is_slow = found.check == BUSY_CONSUMER.id and now_ms - progress.moved_ms < IDLE_WARNING_MS
         state = Availability.UP if is_slow else Availability.DOWN
         detail = found.summary.rstrip(".")
+    elif queue.scheduled and not queue.consumers:
+        is_proven = progress.was_consumed and queue.scheduled.is_punctual
+        state = Availability.UP if is_proven else Availability.UNKNOWN
+        detail = f"consumed by the scheduled job {queue.scheduled.name}"
     elif queue.is_abandoned:
         state, detail = (
             Availability.DOWN if queue.length and not queue.is_guess else state,
@@ -189,6 +193,9 @@ def _idle_cause(queue: QueueReading) -> StallCause:
     if queue.is_guess and queue.is_listening:
         sentence = f"It has no consumer: {listed(queue.consumers)} asks only for other queues."
         return StallCause(UNCONSUMED, sentence)
+    if queue.scheduled and not queue.consumers:
+        verb = "has not taken them" if queue.scheduled.is_punctual else "does not start"
+        return StallCause(UNCONSUMED, f"The scheduled job {queue.scheduled.name} {verb}.")
     if not queue.consumers:
         verb = "connected" if queue.consumer_count == 0 else "known"
         # A busy Huey worker on another machine leaves no trace in the broker.

@@ -41,6 +41,8 @@ class QueueProgress:
 
     last: QueueReading
     moved_ms: int
+    taken_ms: int
+    """When a job was last taken, or the queue was empty. ``moved_ms`` also excuses waits."""
     was_consumed: bool = False
     was_refilled: bool = False
     arrivals: int = 0
@@ -118,11 +120,16 @@ class QueueProgress:
                 self.usual_pause_ms, self.pause_learned_ms = pause_ms, now_ms
             self.was_consumed |= has_moved and self.last.length > 0
             self.moved_ms, self.arrivals, self.was_refilled = now_ms, 0, False
-            self.is_unusual, self.redelivered = False, []
+            self.is_unusual, self.redelivered, self.taken_ms = False, [], now_ms
+        elif (job := queue.scheduled) and job.is_punctual and job.started_ms <= self.taken_ms:
+            self.moved_ms, self.arrivals = now_ms, 0  # The jobs wait for the next run by design.
         if (has_moved and (self.last.length or not queue.length)) or (
             self.last.held and queue.held == ()
         ):
-            is_seen = queue.has_counter or queue.length < self.last.length
+            # Without a counter, a message that has expired looks like one that was taken.
+            # A consumer that hangs would still hold its last one.
+            is_drained = bool(queue.consumer_count) and not (queue.length or queue.unacknowledged)
+            is_seen = queue.has_counter or (is_drained and self.last.length > 0)
             self.succeeded_ms = now_ms if is_seen and not queue.is_abandoned else self.succeeded_ms
         # A queue with a fast consumer is empty at every reading.
         self.was_consumed |= not queue.length and bool(queue.consumers or queue.consumer_count)

@@ -23,6 +23,15 @@ class TakenJob(NamedTuple):
     is_redelivered: bool = False
 
 
+class ScheduledConsumer(NamedTuple):
+    """A scheduled job that takes a queue's jobs in each of its runs."""
+
+    name: str
+    started_ms: int
+    """The start of its last run, or 0."""
+    is_punctual: bool
+
+
 class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
     """The state of one queue at one time."""
 
@@ -30,6 +39,8 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
     system: str
     """For example ``Celery`` or ``RabbitMQ``."""
     length: int
+    plain_name: str = ""
+    """The name as a worker's command has it, without a database or a virtual host."""
     position: int = 0
     """A number that changes whenever a job is taken, such as a checksum of the oldest job."""
     consumers: tuple[str, ...] = ()
@@ -43,6 +54,8 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
     """Whether a consumer asks the broker for jobs, perhaps for those of another queue."""
     workers: tuple[Consumer, ...] = ()
     """The state of those ``consumers`` that are on this machine."""
+    scheduled: ScheduledConsumer | None = None
+    """The job that consumes the queue instead of a service."""
     producers: tuple[str, ...] = ()
     schedulers: tuple[str, ...] = ()
     jobs: tuple[str, ...] | None = None

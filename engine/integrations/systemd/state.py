@@ -39,6 +39,8 @@ STOPPING_MESSAGE_ID = "de5b426a63be47a7b6ac3eaac82e2f6f"
 """The journal's message ID for "stopping", which is logged only after a stop request."""
 FAILED_MESSAGE_ID = "d9b373ed55a64feb8242e02dbe79a49c"
 """The journal's message ID for "failed with result"."""
+GOOD_RESULTS = frozenset({"success", "exec-condition"})
+"""The results that systemd does not count as failures. ``ExecCondition=`` skips a run with the second."""
 _UP = {"active", "reloading", "refreshing"}
 _ENDED = {"exited": "code", "killed": "signal", "dumped": "signal"}
 _CODES = {"1": "code", "2": "signal", "3": "signal"}
@@ -50,6 +52,7 @@ _ON_DEMAND = (".socket", ".path")
 """Suffixes of the units that start a service when there is work for it."""
 _BEFORE_MAIN = {"condition", "start-pre", "start", "start-post"}
 """Sub-states of a start in which a unit may have no main process yet."""
+SKIPPED = "skipped by its ExecCondition"
 _GAVE_UP = {"start-limit-hit": f"{TOO_OFTEN}, so systemd gave up"}
 
 
@@ -74,7 +77,7 @@ def is_trigger_down(shown: Mapping[str, str]) -> bool:
 def has_ended_cleanly(shown: Mapping[str, str]) -> bool:
     """Check whether a unit has no process and systemd has recorded no failure for it."""
     is_down = shown.get("ActiveState") in {"inactive", "deactivating"}
-    return is_down and shown.get("Result") == "success" and not _number(shown, "MainPID")
+    return is_down and shown.get("Result") in GOOD_RESULTS and not _number(shown, "MainPID")
 
 
 def _starts_on_demand(shown: Mapping[str, str], down: Collection[str]) -> bool:
@@ -125,6 +128,9 @@ def state_from_systemd(
         )
     if has_ended_cleanly(shown) and _is_timed(shown) and not (look.run or started_us):
         return msgspec.structs.replace(look, exit=NOT_RUN_YET, on_purpose=False)
+    if has_ended_cleanly(shown) and shown.get("Result") != "success":
+        is_job = look.phase is OrchestratorPhase.ENDED
+        return msgspec.structs.replace(look, exit=SKIPPED, on_purpose=not is_job)
     return look
 
 
@@ -164,7 +170,8 @@ def _phase(shown: Mapping[str, str], *, alive: bool) -> OrchestratorPhase:
     is_clean = returned == ("success", "1", "0")
     if is_clean and (state == "activating" or shown.get("Type") not in _SERVERS):
         return OrchestratorPhase.ENDED
-    if _is_timed(shown) and has_ended_cleanly(shown):
+    is_job = _is_timed(shown) or shown.get("Type") == "oneshot"
+    if is_job and has_ended_cleanly(shown):
         return OrchestratorPhase.ENDED
     return OrchestratorPhase.RETRYING if state == "activating" else OrchestratorPhase.NONE
 

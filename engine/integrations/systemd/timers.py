@@ -12,6 +12,7 @@ from statistics import median
 
 from msgspec.structs import replace
 
+from engine.integrations.systemd.state import GOOD_RESULTS
 from engine.work.model import MAX_RUN_LINES, MAX_RUNS, START_GRACE_MS, JobRun, ScheduledJob
 
 Unit = Mapping[str, str]
@@ -47,7 +48,7 @@ def _time_ms(text: str) -> int:
 
 def runs_in(entries: Iterable[tuple[float, str, Mapping[str, str]]]) -> dict[str, JobRun]:
     """Return the runs in a unit's journal, by their invocation IDs."""
-    runs, current = dict[str, JobRun](), ""
+    runs, exits, current = dict[str, JobRun](), dict[str, str](), ""
     for at_s, text, fields in entries:
         # The journal cannot look up the invocation of a process that has already ended.
         current = fields.get("INVOCATION_ID") or fields.get("_SYSTEMD_INVOCATION_ID") or current
@@ -56,13 +57,20 @@ def runs_in(entries: Iterable[tuple[float, str, Mapping[str, str]]]) -> dict[str
         if fields.get("_PID") != "1":
             run = replace(run, lines=(*run.lines, *text.splitlines())[-MAX_RUN_LINES:])
         elif "EXIT_STATUS" in fields:
+            # Only the unit's result shows whether systemd accepts this exit.
             how = "exit code" if fields.get("EXIT_CODE") == "exited" else "signal"
-            run = replace(run, failure=f"{how} {fields['EXIT_STATUS']}")
-        elif (result := fields.get("UNIT_RESULT")) and not (result == "exit-code" and run.failure):
-            run = replace(run, failure=result)
+            exits[current] = f"{how} {fields['EXIT_STATUS']}"
+        elif result := fields.get("UNIT_RESULT"):
+            run = _with_result(run, result, exits.get(current, "") * (result == "exit-code"))
         if "INVOCATION_ID" in fields or fields.get("_PID") != "1":
             runs[current] = replace(run, ended_ms=at_ms)
     return {key: it for key, it in runs.items() if key}
+
+
+def _with_result(run: JobRun, result: str, detail: str) -> JobRun:
+    if result in GOOD_RESULTS:
+        return replace(run, failure="", is_skipped=result != "success")
+    return replace(run, failure=detail or result)
 
 
 def with_last_run(runs: Mapping[str, JobRun], service: Unit) -> dict[str, JobRun]:
@@ -78,12 +86,11 @@ def with_last_run(runs: Mapping[str, JobRun], service: Unit) -> dict[str, JobRun
         pid = int(service.get("MainPID") or 0) or int(service.get("ControlPID") or 0)
         result = service.get("Result", "success")
         found[key] = replace(
-            run,
+            _with_result(run, result, run.failure or ""),
             # The journal's lines may not reach back to the start.
             started_ms=min(run.started_ms, started_ms + 999),
             ended_ms=0 if pid else max(run.ended_ms, ended_ms),
             pid=pid,
-            failure="" if result == "success" else run.failure or result,
         )
     return dict(sorted(found.items(), key=lambda it: it[1].started_ms)[-MAX_RUNS:])
 
@@ -102,9 +109,10 @@ def timer_job(
     period_ms = _span_ms(every) or int(median([b - a for a, b in pairwise(times)] or [0]))
     obstacle = _obstacle(timer, service, now_ms, repeats=bool(every))
     since_ms = max((booted_ms, *(it.started_ms for it in runs[-1:])))
-    is_skipped = service.get("ConditionResult") == "no" and _time_ms(
+    is_unmet = service.get("ConditionResult") == "no" and _time_ms(
         service.get("ConditionTimestamp", "")
     )
+    is_skipped = is_unmet or any(run.is_skipped for run in runs[-1:])
     return ScheduledJob(
         name=timer["Id"].removesuffix(".timer"),
         origin=timer["Id"],

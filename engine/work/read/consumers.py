@@ -36,6 +36,7 @@ from engine.host.readings import NotRecordedError
 from engine.walk.model import WalkedService
 from engine.walk.read.logs import ServiceLogs
 from engine.walk.read.platforms import Platforms
+from engine.work.read.scheduled_consumers import ScheduledConsumers
 from engine.work.read.waits import activity_of, read_wait, started_ms
 
 RECOGNISE_MS = 60_000
@@ -105,6 +106,7 @@ class ConsumerReader:
         self._recognised: dict[str, tuple[tuple[int, ...], int]] = {}
         self._seen: dict[str, _Seen] = {}
         self._earlier: dict[tuple[str, str], QueueReading] = {}
+        self._scheduled = ScheduledConsumers()
 
     def recognise(self, context: CheckContext) -> dict[str, WorkerCommand]:
         """Begin a run, and return the commands of the known workers, including those that are down."""
@@ -134,8 +136,9 @@ class ConsumerReader:
                 self._commands[name] = min(found, key=lambda it: (it.is_scheduler, not it.queues))
         return self._commands
 
-    def expected(self, queue: QueueReading, name: str, system: str) -> QueueReading:
-        """Name the services that should consume a queue which has no consumer, by its plain ``name``."""
+    def expected(self, queue: QueueReading, system: str) -> QueueReading:
+        """Name the services that should consume a queue which has no consumer."""
+        name = queue.plain_name
         own = {
             key: it
             for key, it in self._commands.items()
@@ -167,6 +170,7 @@ class ConsumerReader:
 
     def with_workers(self, queues: Sequence[QueueReading]) -> list[QueueReading]:
         """Return the queues with the state of their consumers."""
+        queues = self._with_scheduled_jobs(queues)
         names = {name for it in queues for name in it.consumers}
         delayed = {name for it in queues if self._stands_still(it) for name in it.consumers}
         self._seen = {key: it for key, it in self._seen.items() if key in names}
@@ -184,6 +188,23 @@ class ConsumerReader:
             )
             for it in queues
         ]
+
+    def _with_scheduled_jobs(self, queues: Sequence[QueueReading]) -> list[QueueReading]:
+        """Name the scheduled job of each queue that no long-running service is known to consume."""
+        schedulers = {it.name for it in self.described if it.unit in self._scheduled.units}
+        lasting = self._recognised.keys() - schedulers
+        found = {(queue.system, queue.name): queue for queue in queues}
+        unowned = [
+            queue for queue in queues if queue.is_guess or lasting.isdisjoint(queue.consumers)
+        ]
+        for queue in self._scheduled.attach(unowned, self._context.now_ms):
+            if queue.scheduled:
+                # Its connections belong to the scheduler's service, which must not be restarted.
+                is_connected = bool(queue.consumers and queue.consumer_count and not queue.is_guess)
+                found[queue.system, queue.name] = replace(
+                    queue, consumers=("",) * is_connected, is_guess=False
+                )
+        return list(found.values())
 
     def _calls_broker(self, name: str) -> bool:
         service = self._context.service(name)

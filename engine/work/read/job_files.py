@@ -11,17 +11,24 @@ import stat
 from collections.abc import Iterator
 from contextlib import suppress
 
+from engine.checks.datastores.consumers import worker_command
 from engine.host import files, kernel
 from engine.host.access import has_access
 from engine.host.logs import read_log
 from engine.host.processes import all_pids, name_of, open_files
 from engine.host.users import user_with_name
 from engine.walk.log_times import dated
-from engine.work.log_lines import last_messages
+from engine.work.log_lines import ends_with_error, last_messages
 from engine.work.model import MAX_RUN_LINES, JobDefinition, JobLock, JobRun, WrittenFile
 from engine.work.outputs import SLACK_MS
 from engine.work.read.waits import started_ms
-from engine.work.scripts import expanded, mentions_in, program_of, working_directory
+from engine.work.scripts import (
+    ends_with_condition,
+    expanded,
+    mentions_in,
+    program_of,
+    working_directory,
+)
 
 MAX_SCRIPT_BYTES, MAX_LOG_BYTES = 64 << 10, 16 << 10
 MAX_DIRECTORIES, MAX_ENTRIES, MAX_FILES = 8, 4_096, 128
@@ -46,6 +53,11 @@ class JobFiles:
         sourced = map(self._text, _SOURCED.findall(f"{self._command}\n{script}")[:2])
         script = expanded("\n".join((*sourced, script)), variables)
         self.mentions = mentions_in(self._command, script, self._directory)
+        self.has_condition = ends_with_condition(self._command) or ends_with_condition(script)
+        commands = re.split(r"[\n;&|<>]", f"{self._command}\n{script}")
+        workers = (worker_command(command.split()) for command in commands)
+        self.worker = next((found for found in workers if found and not found.is_scheduler), None)
+        """The worker of a job queue that the job starts."""
 
     def _may(self, path: str, mode: int = os.R_OK) -> bool:
         with suppress(OSError, ValueError):
@@ -107,10 +119,21 @@ class JobFiles:
                 found += (it for it in listed if self.mentions.names_file(it.path))
         return tuple(sorted(it for it in found if it.path != self.program)[-MAX_FILES:])
 
+    def _newest_log(self, pattern: str) -> WrittenFile | None:
+        log = max(self._matching(pattern), default=None) if pattern.count("*") < 3 else None
+        return log if log is not None and self._may(log.path) else None
+
+    def logged_ms(self, pattern: str) -> int:
+        """Return when a log was last written, or 0 if it ends with an error."""
+        with suppress(OSError):
+            if log := self._newest_log(pattern):
+                lines = read_log(log.path, MAX_LOG_BYTES).decode(errors="replace").splitlines()
+                return 0 if ends_with_error(lines[-MAX_RUN_LINES:]) else log.at_ms
+        return 0
+
     def output_of(self, run: JobRun, pattern: str, sizes: dict[str, int]) -> list[str]:
         """Return what a run has logged. ``sizes`` has each log's size before it, and is updated."""
-        log = max(self._matching(pattern), default=None) if pattern.count("*") < 3 else None
-        if log is None or not self._may(log.path):
+        if (log := self._newest_log(pattern)) is None:
             return []
         before, sizes[pattern] = sizes.get(pattern, 0), log.size
         if log.at_ms + SLACK_MS < run.started_ms:

@@ -10,6 +10,7 @@ from functools import lru_cache
 from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.datastores.consumers import WorkerCommand
 from engine.host import clock
 from engine.host.readings import reading
 from engine.telemetry.log_redaction import redact_example
@@ -28,7 +29,10 @@ class _KnownJob:
     reading: JobReading
     definition: JobDefinition | None = None
     read_ms: int = 0
+    files: JobFiles | None = None
     logs: tuple[str, ...] = ()
+    own_logs: tuple[str, ...] = ()
+    """The logs that no other job writes."""
     log_sizes: dict[str, int] = field(default_factory=dict[str, int])
     results: dict[int, tuple[tuple[str, ...], str]] = field(
         default_factory=dict[int, tuple[tuple[str, ...], str]]
@@ -42,6 +46,16 @@ class JobReader:
     def __init__(self) -> None:
         self._sources = {name: create() for name, create in JOB_SOURCES.all.items()}
         self._known: dict[str, _KnownJob] = {}
+
+    @property
+    def scheduler_units(self) -> set[str]:
+        """The units of the schedulers themselves."""
+        return {unit for source in self._sources.values() for unit in source.units}
+
+    def worker_started_by(self, job: str) -> WorkerCommand | None:
+        """Return the worker that a job of the last reading starts."""
+        files = self._known[job].files
+        return files.worker if files else None
 
     @reading("work.jobs", key=lambda *_: (), is_optional=True)
     def read(
@@ -82,11 +96,12 @@ class JobReader:
                 known.reading = JobReading(job=replace(unread, runs=()), files=None)
                 with suppress(OSError, ValueError):  # Any user can write a job.
                     due.append((it, known, own := JobFiles(it)))
-                    known.logs = own.mentions.logs
+                    known.files, known.logs = own, own.mentions.logs
         writers = Counter(log for it in self._known.values() for log in it.logs)
         for it, known, own in due:
+            known.own_logs = tuple(log for log in known.logs if writers[log] == 1)
             with suppress(OSError, ValueError):
-                known.reading = _with_files(it, known, own, writers, now_ms)
+                known.reading = _with_files(it, known, own, now_ms)
 
     def _current(
         self, definition: JobDefinition, services: Sequence[ServiceTarget], now_ms: int
@@ -99,10 +114,13 @@ class JobReader:
         run = next((it for it in job.runs if it.pid), None)
         if run is None:
             return known.reading
-        wait = None
+        wait, logged_ms = None, 0
         if now_ms - run.started_ms >= MIN_OVERRUN_MS:
             wait = read_wait(ServiceTarget(name=job.origin, pids=(run.pid,), is_job=True), services)
-        return replace(known.reading, wait=wait, activity=activity_of([run.pid]))
+            if known.files is not None:
+                logged_ms = max(map(known.files.logged_ms, known.own_logs), default=0)
+        activity = activity_of([run.pid])
+        return replace(known.reading, wait=wait, activity=activity, logged_ms=logged_ms)
 
 
 def own_jobs() -> tuple[list[ScheduledJob], dict[str, str]]:
@@ -118,33 +136,42 @@ def _priority(definition: JobDefinition) -> tuple[bool, bool]:
 
 
 def _with_files(
-    definition: JobDefinition, known: _KnownJob, own: JobFiles, writers: Counter[str], now_ms: int
+    definition: JobDefinition, known: _KnownJob, own: JobFiles, now_ms: int
 ) -> JobReading:
     job = definition.job
     # A service manager reports such a defect itself, and may use another root directory.
     defect = "" if job.unit else own.defect()
     ended = [it for it in job.runs if not it.pid]
     if ended and ended[-1].started_ms not in known.results:
-        logs = (it for it in known.logs if writers[it] == 1)
-        lines = (at for it in logs for at in own.output_of(ended[-1], it, known.log_sizes))
+        lines = (
+            at for it in known.own_logs for at in own.output_of(ended[-1], it, known.log_sizes)
+        )
         is_recent = now_ms - ended[-1].started_ms < MIN_OVERRUN_MS and bool(known.results)
         known.results[ended[-1].started_ms] = (tuple(lines), defect * is_recent)
     starts = {it.started_ms for it in ended}
     known.results = {at: it for at, it in known.results.items() if at in starts}
     return JobReading(
-        job=replace(job, runs=tuple(_completed(it, known) for it in job.runs)),
+        job=replace(
+            job, runs=tuple(_completed(it, known, is_judged=bool(job.unit)) for it in job.runs)
+        ),
         program=own.program,
         version=1 + zlib.crc32(definition.command.encode(errors="replace")) % 251,
         defect=defect,
         files=own.outputs(),
         lock=own.lock(),
+        starts_worker=own.worker is not None,
     )
 
 
-def _completed(run: JobRun, known: _KnownJob) -> JobRun:
+def _completed(run: JobRun, known: _KnownJob, *, is_judged: bool = True) -> JobRun:
+    """Add a run's output. With ``is_judged``, its scheduler decides which exits are failures."""
     logged, defect = known.results.get(run.started_ms, ((), ""))
     lines = tuple(map(_redacted, (*run.lines, *logged)))
-    return replace(run, lines=lines, failure=run.failure or defect or run.failure)
+    failure = run.failure
+    may_be_skipped = known.files is not None and known.files.has_condition and not lines
+    if may_be_skipped and failure == "exit code 1" and not is_judged:
+        failure = None  # A false condition has the same status as a program that fails silently.
+    return replace(run, lines=lines, failure=failure or defect or failure)
 
 
 @lru_cache(4_096)

@@ -9,7 +9,7 @@ from engine.walk.errors import MAX_LINE_CHARS, decisive_error, quoted
 from engine.walk.model import WalkedService
 from engine.walk.read.logs import ServiceLogs
 from engine.work.brokers import MESSAGE_BROKER_PORTS
-from engine.work.log_lines import error_in, is_error, is_trace
+from engine.work.log_lines import error_in, is_error, is_trace, reports_work
 from engine.work.read.waits import activity_of, read_wait, started_ms
 from engine.work.rhythm import kind_of
 from engine.work.workers import WorkerLog, WorkerSituation
@@ -24,12 +24,15 @@ def read_worker_log(service: WalkedService, since_ms: int, /) -> WorkerLog:
     """Return the times and kinds of a worker's lines. Their text can have a job's arguments."""
     logs = ServiceLogs({service.name: service})
     ordinary, errors = list[tuple[int, int]](), list[tuple[int, str]]()
+    working = set[int]()
     for line in sorted(logs.latest(service.name, since_ms / 1_000), key=lambda it: it.at_s):
         at_ms, text = round(line.at_s * 1_000), line.text[:MAX_LINE_CHARS]
         if is_error(text):
             errors.append((at_ms, text))
         elif not (is_trace(text) or _is_retry(text)):
-            ordinary.append((at_ms, kind_of(text)))
+            ordinary.append((at_ms, kind := kind_of(text)))
+            if kind not in working and reports_work(text):
+                working.add(kind)
     # A line that comes with each error, such as "Retrying", shows no progress.
     failing = {at_ms // 50 + step for at_ms, _ in errors for step in (0, 1)}
     error = error_in([text for _, text in errors[: -_QUOTED_ERRORS - 1 : -1]])
@@ -38,6 +41,7 @@ def read_worker_log(service: WalkedService, since_ms: int, /) -> WorkerLog:
         tuple(at_ms for at_ms, _ in errors),
         quoted(error) if error else "",
         "".join(logs.unread(service.name)[:1]),
+        tuple(sorted({kind for _, kind in ordinary} - working)),
     )
 
 

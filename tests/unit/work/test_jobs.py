@@ -7,7 +7,7 @@ from engine.checks.model import FindingSeverity
 from engine.topology.health import Availability
 from engine.work.jobs import JobMemory, judge_job
 from engine.work.model import MAX_RUNS, JobLock, JobReading, JobRun, ScheduledJob, Wait, WrittenFile
-from engine.work.scripts import expanded, mentions_in, program_of
+from engine.work.scripts import ends_with_condition, expanded, mentions_in, program_of
 
 HOUR = 3_600_000
 INFO, WARNING, CRITICAL = FindingSeverity
@@ -52,7 +52,7 @@ def test_a_repeated_failure_pages_with_the_jobs_own_error():
     assert outcome(second) == ("job.failed", CRITICAL)
     assert "KeyError" in second.finding.summary
     assert second.health.succeeded_ms == good_ms
-    assert job.run(50_000).health.state is Availability.UP
+    assert job.run(50_000, failure="").health.state is Availability.UP
 
 
 @pytest.mark.parametrize(
@@ -81,6 +81,62 @@ def test_a_job_without_any_evidence_is_not_called_healthy():
     health = Backup(0).run().health
     assert (health.state, health.succeeded_ms) == (Availability.UNKNOWN, 0)
     assert "heartbeat" in health.detail
+
+
+def test_a_written_file_is_no_success():
+    health = Backup().run(50_000).health
+    assert (health.state, health.succeeded_ms) == (Availability.UNKNOWN, 0)
+    assert "wrote 48.8 KiB" in health.detail
+    assert "not checked" in health.detail
+
+
+@pytest.mark.parametrize("failure", [None, ""])
+def test_a_repeated_error_warns_although_the_script_reports_success(failure):
+    job, lines = Backup(), ("mv: cannot move 'a' to '/mnt/b': No such device", "Upload done")
+    first = job.run(50_000, lines=lines, failure=failure)
+    assert (first.finding, first.health.state) == (None, Availability.UNKNOWN)
+    second = job.run(50_000, lines=lines, failure=failure)
+    assert outcome(second) == ("job.output", WARNING)
+    assert "cannot move" in second.finding.summary
+
+
+def test_a_skipped_run_is_neither_a_failure_nor_a_success():
+    job = Backup()
+    succeeded_ms = job.run(50_000, failure="").health.succeeded_ms
+    verdicts = [job.run(failure="", is_skipped=True) for _ in range(9)]
+    assert {(it.finding, it.health.succeeded_ms) for it in verdicts} == {(None, succeeded_ms)}
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("[ * = 01 ] && /opt/report", True),
+        ("cd /srv && test -f flag && ./sync >>log 2>&1", True),
+        ("sleep 5; [[ * -le 7 ]] && { a; b; }", True),
+        ("! pgrep -x mailer && mailer", True),
+        ("#!/bin/sh\nfetch\n[ -s new ] && import new\n", True),
+        ("test -x /opt/report && /opt/report", False),
+        ("dump >a && gzip a", False),
+        ("[ -d a ] && cleanup; backup", False),
+        ("cd /srv && ./sync", False),
+        ("", False),
+    ],
+)
+def test_only_a_final_test_explains_a_silent_exit_with_1(text, expected):
+    assert ends_with_condition(text) is expected
+
+
+@pytest.mark.parametrize(
+    ("evidence", "is_reported"),
+    [({}, True), ({"starts_worker": True}, False), ({"logged_ms": 1_004 * HOUR + 600_000}, False)],
+)
+def test_a_worker_that_its_schedule_has_replaced_need_not_finish(evidence, is_reported):
+    job = Backup()
+    job.job = replace(job.job, period_ms=60_000)
+    job.run(pid=7)
+    verdict = job.judge(600_000, **evidence)
+    assert (verdict.finding is not None) is is_reported
+    assert verdict.health.state is not Availability.UP
 
 
 def test_empty_backups_never_become_normal():

@@ -4,6 +4,7 @@ import pytest
 
 from engine.checks.model import FindingSeverity
 from engine.topology.health import Availability
+from engine.work.log_lines import reports_work
 from engine.work.model import Wait
 from engine.work.rhythm import kind_of
 from engine.work.workers import WorkerLog, WorkerMemory, WorkerSituation, judge_worker, with_log
@@ -30,6 +31,23 @@ class Worker:
             )
             found |= {finding.severity} if finding else set()
         return found
+
+
+@pytest.mark.parametrize(
+    ("line", "state"),
+    [
+        ("10:00:00 invoice 7 sent", Availability.UP),
+        ("still alive", Availability.UNKNOWN),
+        ("heartbeat sent", Availability.UNKNOWN),
+        ("processed 0 messages", Availability.UNKNOWN),
+        ("polling", Availability.UNKNOWN),
+    ],
+)
+def test_only_a_line_that_reports_finished_work_makes_a_worker_healthy(line, state):
+    lines = tuple((10**12 + 5_000 * at, 1) for at in range(20))
+    log, now_ms = WorkerLog(lines, idle_kinds=() if reports_work(line) else (1,)), lines[-1][0]
+    verdict = judge_worker("w", with_log(WorkerMemory(), log, now_ms), WorkerSituation(), now_ms)
+    assert (verdict.health.state, verdict.finding) == (state, None)
 
 
 def test_each_stall_is_found_as_quickly_as_the_first():

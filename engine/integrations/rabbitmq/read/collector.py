@@ -377,6 +377,7 @@ class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
         )
         return QueueReading(
             name=queue.label,
+            plain_name=queue.name,
             system="RabbitMQ",
             length=queue.messages_ready,
             # A message that only returns to the queue is no progress.
@@ -416,7 +417,7 @@ class RabbitmqCollector(StoreCollector[ManagementApi], BrokerCollector):
             )
             if not any(names) and (it.consumers or 0) <= 1:
                 # The broker lists a consumer for some seconds after its process has ended.
-                expected = self.workers.expected(queue, it.name, CELERY)
+                expected = self.workers.expected(queue, CELERY)
                 queue = queue if names and expected.is_guess else expected
             if any(queue.consumers) and workers.isdisjoint(queue.consumers):
                 is_counted = bool(names) and it.label not in clients.without_acks

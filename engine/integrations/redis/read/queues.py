@@ -10,6 +10,8 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from engine.checks.collector import CheckContext, CollectorResult
 from engine.checks.datastores.consumers import BULL
 from engine.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
@@ -123,11 +125,8 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
             attribution = Attribution(connection, own, commands, context)
             for it in group:
                 queue = attribution.of(readings[it], it.plain_name, it.prefix)
-                found.append(
-                    queue
-                    if queue.consumers
-                    else self.workers.expected(queue, it.plain_name, it.system)
-                )
+                queue = replace(queue, plain_name=it.plain_name)
+                found.append(queue if queue.consumers else self.workers.expected(queue, it.system))
         return self.workers.with_workers(found)
 
     def _search_unregistered(self, connection: RedisConnection) -> list[StoredQueue]:
