@@ -237,7 +237,7 @@ class ExternalAlertsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=Tr
     repeat: str = "4h"
     """The interval at which firing alerts are resent (Alertmanager's ``repeat_interval``).
 
-    An alert that is not resent counts as resolved. If a longer interval is observed, that one is used.
+    An alert that is not resent expires. If a longer interval is observed, that one is used.
     """
 
     def __post_init__(self) -> None:
@@ -247,7 +247,7 @@ class ExternalAlertsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=Tr
 
     @property
     def last_ms(self) -> int:
-        """The time after which an alert that is not resent counts as resolved."""
+        """The time after which an alert that is not resent expires."""
         return 1_000 * parse_duration_s(self.repeat)
 
 

@@ -39,10 +39,13 @@ class FiringAlerts:
         """When each alert was last reported as firing."""
         self._ended: dict[Key, tuple[int, int]] = {}
         """Start time and last report time of each ended alert, oldest first."""
+        self.expired_ms: dict[str, int] = {}
+        """When an alert of each service last ended without a "resolved" notification."""
 
     def follow(self, services: Iterable[str]) -> None:
         """Track ``services`` from now on, and drop the alerts of other services."""
         self._firing = {name: self._firing.get(name) or {} for name in services}
+        self.expired_ms = {name: at for name, at in self.expired_ms.items() if name in self._firing}
 
     def has_place_for(self, seen: AlertObservation) -> bool:
         """Check whether an alert can be stored: its service is known and has not reached its limit of alerts."""
@@ -83,6 +86,7 @@ class FiringAlerts:
         for key, at_ms in list(self._heard.items()):
             if now_ms - at_ms > self.last_ms + LATE_MS:
                 self._end(key)
+                self.expired_ms[key[0]] = now_ms
 
     def about(self, service: str) -> list[AlertObservation]:
         """Return the firing alerts of ``service``, each as first reported, oldest first."""

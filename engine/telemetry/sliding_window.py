@@ -774,6 +774,10 @@ class SlidingWindow:
         """Return the firing alerts of ``service``, each as first reported, oldest first."""
         return self._alerts.about(service)
 
+    def alert_expired_ms(self, service: str) -> int:
+        """Return when an alert of ``service`` last expired instead of being resolved, or 0."""
+        return self._alerts.expired_ms.get(service, 0)
+
     def ended_alerts(self, service: str) -> list[str]:
         """Return the fingerprints of the ended alerts of ``service``, oldest first."""
         return self._alerts.ended(service)

@@ -49,7 +49,7 @@ class RecoveryEvidence:
         self._failed_requests_ms: dict[ServiceName, int] = {}
         """The same for the requests of each suspected service in an access log."""
         self._unchecked: set[IncidentKey] = set()
-        """The incidents with a finding that expired because its check could not run."""
+        """The incidents with a finding whose check could not run, or an alert that has only expired."""
         self._logged_ms: dict[ServiceName, int] = {}
         """For each service whose log alone opened an incident, when it last logged the fault."""
         self._served_ms: dict[ServiceName, int] = {}
@@ -108,6 +108,7 @@ class RecoveryEvidence:
             ):
                 self._relearned_ms[incident.key] = now_ms
         expired = {key for key, found in self._findings.expired.items() if found}
+        expired |= {it.key for it in incidents if self._has_expired_alert(it, now_ms)}
         self._unchecked = (self._unchecked | expired) & called.keys()
         self._direct_ms = {key: it for key, it in self._direct_ms.items() if key in called}
 
@@ -146,6 +147,14 @@ class RecoveryEvidence:
             for key, since_ms in self._probation_ms.items()
             if now_ms - since_ms >= PROBATION_MS and key not in relapsed
         ]
+
+    def _has_expired_alert(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
+        signals = (anomaly.signal for anomaly in incident.anomalies)
+        return any(
+            now_ms - self._window.alert_expired_ms(signal.service) < AWAIT_SUCCESS_MS
+            for signal in signals
+            if signal.kind is SignalKind.ALERT
+        )
 
     def _without_success(
         self, incident: IncidentLifecycleState

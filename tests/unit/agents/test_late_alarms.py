@@ -1,9 +1,11 @@
 """A cloud's alarm is a symptom, and it clears minutes after a fix."""
 
+import pytest
+
 from engine.checks.delayed_traffic import DelayedTraffic
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import Anomaly, SignalId, SignalKind
-from engine.incidents.views.situation import troubles
+from engine.incidents.views.situation import closed_incident_summaries, troubles
 from engine.symptoms.delayed_sources import related_to_subject
 from engine.telemetry.samples import AlertObservation, HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
@@ -30,6 +32,23 @@ def test_an_alarm_alone_is_escalated_and_restarts_nothing():
         assert swarm.act() == []
 
     assert [it.status for it in swarm.incidents] == [IncidentStatus.HANDED_OVER]
+
+
+@pytest.mark.parametrize("is_resolved", [True, False])
+def test_an_alert_that_only_expires_is_no_verified_recovery(is_resolved, monkeypatch):
+    monkeypatch.setattr("engine.telemetry.firing_alerts.LATE_MS", 0)
+    swarm = swarm_of(SimulatedShop)
+    for window in swarm.windows.values():
+        window.alerts_last_ms = 40_000
+    set_alarm(swarm, firing=True)
+    swarm.live(30)
+    if is_resolved:
+        set_alarm(swarm, firing=False)
+
+    swarm.until_all_closed(120)
+
+    (ended,) = closed_incident_summaries(swarm.harness.council)
+    assert ended.is_unverified is not is_resolved
 
 
 def test_a_fix_does_not_count_as_failed_while_its_alarm_may_be_late():
