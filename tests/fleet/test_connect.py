@@ -1,6 +1,7 @@
 """First use: ``connect`` discovers unconfigured services and monitors them."""
 
 import asyncio
+import os
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -76,7 +77,7 @@ def test_connect_discovers_monitors_and_fixes_services_and_leaks_no_password(
         paths = DataPaths(fleet.folder / "state/incident-commander/mine")
         by_hand(paths.engine_ledger.exists, 30, "no ledger")
         by_hand(lambda: _is_ready(fleet), 30, said.read_text())
-        subprocess.run(["kill", "-9", str(before["OrderService"])], check=True)
+        os.kill(before["OrderService"], signal.SIGKILL)
         # The mode is automatic, but an untried fix needs approval the first time.
         by_hand(lambda: _asked(paths), 60, said.read_text())
         assert "OrderService" not in fleet.pids()

@@ -13,6 +13,7 @@ from engine._compat.import_hook import MOVED, present_name
 from engine._compat.tables import moved_names, read_rows
 
 ROOT = Path(__file__).resolve().parents[2]
+HEAVY = ("controlroom.window", "infra.stacks", "infra.cdk_app", "lab.bench.documentation_pictures")
 
 
 def test_what_was_parted_from_a_module_is_offered_under_its_former_name() -> None:
@@ -23,7 +24,7 @@ def test_what_was_parted_from_a_module_is_offered_under_its_former_name() -> Non
 
 def test_every_released_name_gives_the_renamed_object() -> None:
     for module, released, current in read_rows("renamed_names.txt"):
-        if module.startswith(("controlroom.window", "infra.stacks", "infra.cdk_app")):
+        if module.startswith(HEAVY):
             continue  # Qt, VTK and the CDK take seconds to import.
         home = importlib.import_module(module)
         with pytest.warns(DeprecationWarning, match=current):

@@ -12,6 +12,7 @@ from engine.host.local import HOST, Endpoint
 from engine.telemetry.adapters.health_probe import accepts_connections
 
 
+@pytest.mark.programs("getent")
 def test_a_program_that_is_not_declared_does_not_run(tmp_path):
     with pytest.raises(PermissionError, match="touch is no declared tool"):
         HOST.run(ProgramTest.SYSTEM_QUERY, ["touch", str(tmp_path / "ran")], 30)

@@ -20,7 +20,6 @@ from engine.core.paths import DataPaths
 from engine.core.types import AuthorId, KeyRevoked, OperatorInvited, OperatorRole
 from engine.stream.hub import CommandHandler, Hub, open_hub
 from engine.stream.key_auth import SIGNED_TOKEN_PREFIX, signed_token, verify_signed_token
-from engine.stream.link import EngineUnavailable
 from engine.stream.remote import NotAdmitted, RemoteEngine
 from engine.stream.saved_engines import SavedEngine
 from engine.stream.wire import ABOUT_QUERY, ABOUT_REQUEST, CommandReply, SignedCommand
@@ -158,11 +157,12 @@ async def test_a_remote_client_signs_for_the_epoch_that_it_is_shown(tmp_path: Pa
 async def test_an_abandoned_query_is_cancelled_but_a_command_is_not(
     tmp_path: Path,
 ) -> None:
-    given_up, obeyed = list[str](), list[str]()
+    started, given_up, obeyed, may_finish = list[str](), list[str](), list[str](), asyncio.Event()
 
     async def slowly(command: SignedCommand) -> CommandReply:
+        started.append(command.id)
         try:
-            await asyncio.sleep(0.5)
+            await may_finish.wait()
         except asyncio.CancelledError:
             given_up.append(command.id)
             raise
@@ -172,11 +172,14 @@ async def test_an_abandoned_query_is_cancelled_but_a_command_is_not(
     harness = ClusterHarness()
     async with _engine(harness, tmp_path, slowly) as hub:
         bob = _afar(harness, hub, OTHER_OPERATOR)
-        for name, about in (("question", ABOUT_QUERY), ("order", "")):
-            with pytest.raises(EngineUnavailable, match="not responding"):
-                await bob.say(
-                    lambda name=name, about=about: SignedCommand(name, b"x", about=about), 0.2
-                )
+        for name, about in (("order", ""), ("question", ABOUT_QUERY)):
+            request = bob.say(lambda name=name, about=about: SignedCommand(name, b"x", about=about))
+            waiting = asyncio.create_task(request)
+            await until(lambda name=name: name in started)
+            waiting.cancel()
+            await asyncio.wait([waiting])
+        await until(lambda: given_up)
+        may_finish.set()
         await until(lambda: obeyed)
 
     assert (given_up, obeyed) == (["question"], ["order"])

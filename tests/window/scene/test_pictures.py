@@ -6,6 +6,7 @@ baseline is compared strictly on the renderer that made it, and loosely on any o
 
 import os
 from collections.abc import Iterator
+from ctypes.util import find_library
 from pathlib import Path
 
 import imageio.v3 as iio
@@ -22,6 +23,8 @@ from tests.incident_states import calm, failing
 from tests.window.rounds import FIVE, Writer
 from tests.window.scene.test_recorded import Played
 
+# Without a driver, VTK crashes the whole process.
+pytestmark = pytest.mark.skipif(not find_library("EGL_mesa"), reason="not installed: libegl-mesa0")
 BASELINES = Path(__file__).parent / "baselines"
 MADE_BY = (BASELINES / "renderer.txt").read_text().strip()
 WIDTH, HEIGHT = 400, 240
