@@ -3,7 +3,14 @@
 from enum import StrEnum
 from typing import NamedTuple
 
-from engine.checks.model import Check, CheckedObject, CheckFinding, CheckReport, FindingSeverity
+from engine.checks.model import (
+    MAX_FINDINGS,
+    Check,
+    CheckedObject,
+    CheckFinding,
+    CheckReport,
+    FindingSeverity,
+)
 
 CURRENT_MS = 20_000
 """A test of this age still decides a restart."""
@@ -62,8 +69,10 @@ def start_problem_in(report: CheckReport, service: str) -> StartProblem | None:
     status = next((each for each in report.collectors if START.id in each.checks), None)
     if status is None:
         return None
-    if status.error or status.empty_reason or report.at_ms - status.ran_ms > CURRENT_MS:
-        return StartProblem(StartOutcome.PENDING, "the test of its start has no result")
+    if status.error or len(report.findings) >= MAX_FINDINGS:
+        return StartProblem(StartOutcome.UNTESTED, "the test of its start has no result")
+    if status.empty_reason or report.at_ms - status.ran_ms > CURRENT_MS:
+        return StartProblem(StartOutcome.PENDING)
     for finding in report.findings:
         if (finding.check, finding.service) == (START.id, service):
             outcome = next((each for each in StartOutcome if each == finding.object.kind), None)

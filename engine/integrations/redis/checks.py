@@ -1,5 +1,6 @@
 """The checks of Redis. No I/O."""
 
+from engine.checks.datastores.held_jobs import JOB_CONSUMER
 from engine.checks.datastores.store import UNSAVED
 from engine.checks.model import Check
 from engine.core.types import FaultKind
@@ -53,4 +54,4 @@ SLOW_COMMANDS = Check(
     permission="permission to run the Redis command SLOWLOG GET",
     fault=FaultKind.SLOW,
 )
-CHECKS = (MEMORY, EVICTIONS, SAVES, UNSAVED, SLOW_COMMANDS)
+CHECKS = (MEMORY, EVICTIONS, SAVES, UNSAVED, JOB_CONSUMER, SLOW_COMMANDS)

@@ -1,5 +1,6 @@
 """Plans run host by host, spare the last healthy instance, and share their trust between instances."""
 
+import asyncio
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -11,16 +12,21 @@ from engine.agents.fixes.remedy import IncidentView
 from engine.agents.verify.steps import CLEARANCE_MS
 from engine.agents.verify.verification import is_over
 from engine.changes.model import ChangeReadings
+from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.certificate import plan_digest
+from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.earned_trust import has_earned_trust
 from engine.consensus.state_machine.incident_history import newest_results
+from engine.core.clock import SystemClock
 from engine.core.codec import digest_of
+from engine.core.paths import DataPaths
 from engine.core.types import (
     AssessmentVerdict,
     ChangeKind,
     InstanceId,
+    ManualResolution,
     RestartService,
     StartService,
     StepCleared,
@@ -28,7 +34,9 @@ from engine.core.types import (
 )
 from engine.incidents.views.blockers import blocking_reason
 from engine.remediation.actuator.authorization import authorization_objection
-from tests.cluster_harness import AGENTS, OPERATOR, VERIFIER
+from engine.server.operators.operator_commands import OperatorCommandRouter
+from engine.stream.commands import DisplayedPlan, Operator
+from tests.cluster_harness import AGENTS, OPERATOR, VERIFIER, signer_of
 from tests.unit.agents.checked_site import PROXY
 from tests.unit.agents.several_hosts import Hosts
 from tests.unit.remediation.actuator.fake_orchestrator import FIRST
@@ -210,6 +218,13 @@ def test_a_failing_instance_is_drained_and_put_back_only_after_a_repair(tmp_path
     hosts.erring, hosts.weights[bad] = set(), 0
     hosts.run(60, step_s=4)
     assert harness.status() is IncidentStatus.HANDED_OVER
+    shown = DisplayedPlan(harness.key, harness.incident.version, "", 0)
+    operator = Operator(OPERATOR, signer_of(OPERATOR), council.genesis.cluster, 0)
+    router = OperatorCommandRouter(
+        DataPaths(tmp_path), Replay(council), VERIFIER, MemoryBus(), SystemClock(), None, None
+    )
+    reply = asyncio.run(router.take(operator.close(shown, next(iter(ManualResolution)), 1)))
+    assert (reply.accepted, "would stay out of rotation" in reply.reason) == (False, True)
     hosts.restart(bad)
     hosts.run(12)
     assert harness.status() is IncidentStatus.UNDOING

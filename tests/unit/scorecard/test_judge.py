@@ -277,3 +277,24 @@ def test_separate_faults_need_an_incident_each(blamed):
     played = replace(reported((70, "500")), incidents=found)
     assert judge(scene, played).right_service == ("web" in blamed)
     assert is_settled(scene, played) == (len(blamed) == 2)
+
+
+def test_a_later_step_on_a_healthy_service_is_harm():
+    steps = (ActionRecord(20, "postgres"), ActionRecord(21, "web", False, True, "postgres"))
+    score = judge(FAULT, reported((20, "500"), (50, "ok"), actions=steps))
+    assert (score.harmed, score.harmed_by_first_steps, score.breaks_gate) == (("web",), (), True)
+
+
+@pytest.mark.parametrize(
+    ("after", "harmed"),
+    [
+        ([(45, "500")], ("failed visits rose from 25 % to 100 %",)),
+        ([(1, "500"), (3, "ok")] * 11, ()),
+        ([(12, "502"), (33, "ok")], ()),
+    ],
+)
+def test_a_fix_after_which_more_visits_fail_is_harm(after, harmed):
+    before = [(20, "ok"), *[(1, "500"), (3, "ok")] * 3]
+    restart = ActionRecord(35, "postgres", planned_at=32)
+    score = judge(FAULT, reported(*before, *after, actions=(restart,)))
+    assert (score.harmed, score.harmed_by_first_steps) == (harmed, ())

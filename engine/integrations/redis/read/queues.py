@@ -4,6 +4,7 @@ Redis deletes an empty list, so the queues are found through the sets in which e
 them. A checksum of the oldest job shows whether a queue moves.
 """
 
+import re
 import zlib
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, CollectorResult
 from engine.checks.datastores.consumers import BULL
+from engine.checks.datastores.held_jobs import consumer_finding
 from engine.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
 from engine.checks.datastores.queues import QUEUE_CHECKS
 from engine.checks.datastores.read.access import (
@@ -71,6 +73,7 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
         self._unregistered_queues: list[StoredQueue] = []
         self._clients = PacedReading[list[Client]]([], 30_000, 5_000)
         self._pids: list[tuple[int, ...]] = []
+        self._takers: set[str] = set()
 
     def open(self, access: StoreAccess, login: Login) -> RedisConnection:
         return RedisConnection(access, login)
@@ -82,7 +85,7 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
         if (error := self._queues.error) is not None:
             self._queues.expire()
             raise error
-        return self._watch.result(
+        result = self._watch.result(
             self.store,
             context,
             lambda: [
@@ -90,6 +93,15 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
             ],
             partial(self._survey, connection, access, context, queues),
         )
+        if context.once:
+            return result
+        for client in self._clients.get(context, partial(_clients, connection, access, context)):
+            if _TAKES_ENTRY.fullmatch(client.command):
+                self._takers.add(client.service)
+        known = {name for queue in result.work for name in queue.consumers}
+        unread = sorted(name for name in self._takers - known if context.service(name))
+        found = (consumer_finding(name, self.store.service) for name in unread)
+        return replace(result, findings=(*result.findings, *found))
 
     @reading(
         "redis.queue_workers",
@@ -212,6 +224,11 @@ def _by_database(queues: Sequence[StoredQueue]) -> list[list[StoredQueue]]:
     for it in queues:
         groups[it.database].append(it)
     return list(groups.values())
+
+
+_TAKES_ENTRY = re.compile(
+    r"b?(?:[lr]pop|rpoplpush|lmove|[lz]mpop|zpop(?:min|max))|xread(?:group)?|xack"
+)
 
 
 def _clients(

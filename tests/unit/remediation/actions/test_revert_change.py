@@ -16,6 +16,7 @@ from engine.core.interfaces import ActionKey
 from engine.core.types import ChangeKind, Digest, OutcomeKind, RevertChange, ServiceName
 from engine.host.processes import process_tree
 from engine.integrations.supervisord.binding import Supervisord
+from engine.remediation.actions import revert_change
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
@@ -440,3 +441,16 @@ async def test_an_interrupted_reset_is_finished_unless_a_newer_commit_came(
     assert report.outcome is (OutcomeKind.UNKNOWN if is_deployed_since else OutcomeKind.DONE)
     assert ("another commit" in report.reason) == is_deployed_since
     assert site.git("status", "--porcelain") == ""
+
+
+async def test_a_stop_during_an_undo_ends_it(site, monkeypatch):
+    healthy = await site.current(APP)
+    site.conf.write_text("bad\n")
+    control = (sys.executable, "-W", "ignore", "-m", "supervisor.supervisorctl")
+    stop = (*control, "-s", f"unix://{site.folder}/s.sock", "stop", APP)
+    monkeypatch.setattr(revert_change, "validate", lambda *_: subprocess.run(stop, check=True))
+
+    report = await site.perform(await site.undo_to(healthy))
+
+    assert (report.outcome, "somebody has stopped" in report.reason) == (OutcomeKind.NOT_DONE, True)
+    assert not (await site.reader.look(APP)).alive

@@ -21,7 +21,7 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.paths import DataPaths
-from engine.core.types import OutcomeKind, RunCommand, ServiceName
+from engine.core.types import OutcomeKind, Policy, RiskLevel, RunCommand, ServiceName
 from engine.remediation.actions.run_command import RunCommandHandler
 from engine.server.actuator.executors import open_executor
 
@@ -133,6 +133,12 @@ async def test_a_failed_command_is_not_reported_as_done(tmp_path, monkeypatch, c
             "not a check; the nearest ids are redis.memory",
         ),
         (TRUE, "set either finding"),
+        (
+            TRUE
+            + 'finding = "command.result"\n'
+            + "".join(f'[[checks.command]]\nname = "{name}"\n{TRUE}' for name in "ab"),
+            "any plugin would trigger it. Set object to the name of one, such as 'a'",
+        ),
         (TRUE + ALERT + 'object = "mail"', "need a finding"),
         (TRUE + ALERT + 'service = "wbe"', "service 'wbe' is not in"),
         (TRUE + ALERT + 'timeout = "2h"', "between 1s and 10m"),
@@ -160,3 +166,8 @@ def test_doctor_checks_that_a_script_can_start(tmp_path, interpreter, detail):
     (found,) = (it for it in examine_settings(file) if "flag-off" in str(it))
 
     assert detail in found.detail
+
+
+def test_settings_without_an_automation_table_run_no_fix_unasked(tmp_path):
+    rules = read_settings(settings_file(tmp_path, TRUE + ALERT))[2]
+    assert {rules.automation.mode(risk) for risk in RiskLevel} == {Policy.ASK}

@@ -1,0 +1,103 @@
+"""A real process is tested for whether it could start again."""
+
+import socket
+import subprocess
+import sys
+import threading
+
+import pytest
+
+from engine.checks.collector import CheckContext, ServiceFiles, ServiceTarget
+from engine.checks.host.starts import StartOutcome
+from engine.checks.model import CheckReport
+from engine.server.walks import start_collector
+from engine.server.walks.start_collector import RETEST_MS, StartCollector
+from engine.server.walks.walk_collector import MachineState
+from engine.walk.model import WalkedService
+
+CLIENT = (
+    "import socket, sys; link = socket.create_connection(('127.0.0.1', int(sys.argv[1]))); input()"
+)
+
+
+class Machine:
+    """A service that holds a connection to a server, and whose variables name two hosts."""
+
+    def __init__(self, pid, server):
+        self.pid, self.server, self.now_ms, self.edited = pid, server, 10**12, ()
+        self.errors = {"unused.test": "no such name"}
+        services = [WalkedService(name="crm", pids=(pid,))]
+        self.collector = StartCollector(lambda: MachineState(CheckReport(at_ms=0), services, ()))
+
+    def outcomes(self, *, deep=True):
+        self.now_ms += RETEST_MS
+        context = CheckContext(
+            now_ms=self.now_ms,
+            services=(ServiceTarget(name="crm", pids=(self.pid,)),),
+            deep=deep,
+            files_of=lambda _: ServiceFiles(unloaded=self.edited, revision=self.now_ms),
+        )
+        self.collector.prepare()
+        return [finding.object.kind for finding in self.collector.collect(context).findings]
+
+
+@pytest.fixture
+def machine(monkeypatch):
+    variables = {"BILLING_URL": "https://billing.test", "OLD_URL": "https://unused.test"}
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        argv = (sys.executable, "-c", CLIENT, str(server.getsockname()[1]))
+        with (
+            subprocess.Popen(argv, stdin=subprocess.PIPE, env=variables) as process,
+            server.accept()[0],
+        ):
+            found = Machine(process.pid, server)
+            monkeypatch.setattr(
+                start_collector, "resolve_inside", lambda _, host: found.errors.get(host, "")
+            )
+            monkeypatch.setattr(start_collector, "ANSWER_S", 60.0)
+            assert not found.outcomes(deep=False)
+            yield found
+            process.kill()
+
+
+def test_a_name_that_has_never_resolved_prevents_no_restart(machine):
+    assert not machine.outcomes()
+
+
+def test_a_name_that_has_stopped_resolving_prevents_it(machine):
+    machine.errors["billing.test"] = "temporary failure in name resolution"
+    assert machine.outcomes() == [StartOutcome.NAME]
+    del machine.errors["billing.test"]
+    assert not machine.outcomes()
+
+
+def test_a_silent_resolver_prevents_it(machine, monkeypatch):
+    ended = threading.Event()
+    monkeypatch.setattr(start_collector, "resolve_inside", lambda *_: ended.wait())
+    monkeypatch.setattr(start_collector, "ANSWER_S", 1.0)
+    try:
+        assert machine.outcomes() == [StartOutcome.NAME]
+    finally:
+        ended.set()
+
+
+def test_an_open_connection_that_could_not_be_opened_again_prevents_it(machine):
+    machine.server.close()
+    assert machine.outcomes() == [StartOutcome.DEPENDENCY]
+
+
+@pytest.mark.parametrize(
+    ("name", "valid", "invalid"),
+    [
+        ("a.json", "{}", "{"),
+        ("a.yml", "a: 1", "a: [1"),
+        ("a.toml", "a = 1", "a ="),
+        ("a.py", "a = 1", "a ="),
+    ],
+)
+def test_an_edit_that_does_not_parse_prevents_it(machine, tmp_path, name, valid, invalid):
+    machine.edited = (str(tmp_path / name),)
+    (tmp_path / name).write_text(valid)
+    assert not machine.outcomes()
+    (tmp_path / name).write_text(invalid)
+    assert machine.outcomes() == [StartOutcome.CONFIGURATION]
