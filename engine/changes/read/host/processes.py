@@ -20,6 +20,8 @@ CLOCK_STEP_MS = 20
 """The kernel records start times and file times in steps of up to 10 ms each."""
 MIN_CHILD_AGE_MS = 2_000
 """A wrapper's child that is younger may be a command that ends at once."""
+_KEEPS_TEXT = re.compile(r"(?:^|[\s;&|({])(?:\.|source|eval)\s|\$\(|`")
+"""The ways in which a shell keeps the content of a file."""
 _SHELL = re.compile(r"(?:ba|da|k|z|a)?sh")
 
 
@@ -127,9 +129,11 @@ def has_loaded(pids: Sequence[int], loading: Loading, changed_ms: int, path: str
 def is_sleeping_loop(pid: int) -> bool:
     """Check whether ``sh -c`` only waits for its next command, which will read all files afresh.
 
-    A shell that runs a script keeps the script's old text, so it does not count.
+    A shell that runs a script keeps the script's old text, and so does one that has sourced a file.
     """
-    family = filter(None, map(read_process, process_tree(pid, MAX_WRAPPERS)))
+    family = list(filter(None, map(read_process, process_tree(pid, MAX_WRAPPERS))))
+    if any(_KEEPS_TEXT.search(word) for process in family for word in process.words[2:]):
+        return False
     commands = [(posixpath.basename(it.words[0]), *it.words[1:2]) for it in family if it.words]
     others = [it for it in commands if it[0] != "sleep"]
     is_inline = all(_SHELL.fullmatch(it[0]) and it[1:] == ("-c",) for it in others)

@@ -77,6 +77,11 @@ def flooded(flood) -> CheckFinding:
     return site.run(15, 499, flood)
 
 
+def test_a_peer_whose_user_agents_are_not_logged_may_be_a_load_balancer():
+    found = flooded(lambda _: (FLOODER, "-", 200))
+    assert (found.object.name, found.client_block) == (FLOODER, None)
+
+
 def test_a_crawler_that_makes_visitors_give_up_is_named_and_can_be_blocked():
     found = flooded(one_client())
     assert (found.object.kind, found.object.name) == ("client", FLOODER)
