@@ -331,9 +331,9 @@ LOOP = PROGRAM.replace("exec sleep 600", "while sleep 600; do :; done") + "stopa
 
 @pytest.mark.parametrize(
     ("site", "is_restarted"),
-    [(LOOP, False), (LOOP.replace("sleep 600", "tail -f /dev/null"), True)],
+    [(LOOP, False), (LOOP.replace("sleep 600", "tail -f /dev/null"), True), (LOOP.replace("while sleep", ". /dev/null; while sleep"), True)],
     indirect=["site"],
-    ids=["sleeping", "working"],
+    ids=["sleeping", "working", "with a sourced file"],
 )
 async def test_the_undo_of_a_checkout_restarts_a_loop_only_while_it_works(site, is_restarted):
     (site.folder / "repo").mkdir()
