@@ -11,8 +11,8 @@ from engine.config.loader import EngineSettings, SecretUse
 from engine.core.aws.secret_references import SecretReference
 from engine.core.codec import Malformed
 from engine.core.redaction import redact_output
-from engine.core.secret_forms import mask_credentials, mask_token_formats
-from engine.core.secret_names import holds_credential, is_secret_name
+from engine.core.redaction.names import holds_credential, is_secret_name
+from engine.core.redaction.rules import credentials_in
 from engine.notify.secrets import required_secrets, variable_of
 from infra.account_facts import Statement
 from infra.target import AwsClient
@@ -188,5 +188,4 @@ def _has_secret(path: str, text: str) -> bool:
         if not _PLACEHOLDER.search(value)
     ):
         return True
-    masked = mask_credentials(text, lambda it: not _PLACEHOLDER.search(it))
-    return mask_token_formats(masked, lambda it: redact_output(it) != it) != text
+    return any(not _PLACEHOLDER.search(it) for it in credentials_in(text, with_named=True))

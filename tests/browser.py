@@ -48,7 +48,7 @@ async def sign_a_freeze(phone: Page) -> str:
           const opening = indexedDB.open("incident-commander");
           await new Promise((done) => (opening.onsuccess = done));
           const keys = opening.result.transaction("devices").objectStore("devices");
-          const reading = keys.get(new URL(".", location.href).pathname);
+          const reading = keys.get(new URL(".", location.href).pathname.split("~")[0]);
           await new Promise((done) => (reading.onsuccess = done));
           if (reading.result.privateKey.extractable) throw new Error("the key can be exported");
           const { epoch } = await (await fetch("command")).json();
@@ -61,7 +61,7 @@ async def sign_a_freeze(phone: Page) -> str:
 async def post_from_another_site(phone: Page, other_url: str) -> int:
     """Make the page ``other_url`` post a valid command of ``phone``, and return the HTTP status.
 
-    A page at another port of the same host sends the phone's cookie, so only its origin differs.
+    A page at another port of the same host that knows the path sends the phone's cookie, so only its origin differs.
     """
     url, payload = urljoin(phone.url, "command"), await sign_a_freeze(phone)
     other = await phone.context.new_page()

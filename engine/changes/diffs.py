@@ -13,7 +13,7 @@ from engine.changes.machine.subjects import HOST
 from engine.changes.masking import MAX_LINE_CHARS, LineMasker, Redactor, mask_label, mask_prose
 from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
 from engine.checks.wording import counted
-from engine.core.secret_names import SECRET_HINT
+from engine.core.redaction.names import SECRET_HINT
 from engine.core.types import ChangeKind
 
 CONTEXT_LINES = 2

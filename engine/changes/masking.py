@@ -8,10 +8,9 @@ keyword if nothing around it, including the file's name, suggests a password.
 import re
 from collections.abc import Callable, Iterator, Sequence
 
-from engine.changes.harmless_values import unknown_values
 from engine.changes.observer import ContentFormat, Part
-from engine.core.secret_forms import MASK, credentials_in, mask_credentials
-from engine.core.secret_names import (
+from engine.core.redaction import MASK
+from engine.core.redaction.names import (
     SECRET_HINT,
     holds_credential,
     is_harmless_under_secret_name,
@@ -22,6 +21,8 @@ from engine.core.secret_names import (
     may_be_passphrase,
     may_show_variable,
 )
+from engine.core.redaction.rules import credentials_in
+from engine.core.redaction.values import mask_unknown, mask_urls, unknown_values
 from engine.core.types import ChangeKind
 
 Redactor = Callable[[str], str]
@@ -70,6 +71,7 @@ _MIXED_WORD = re.compile(r"(?<=\s)(?=\S*\d)(?=\S*[A-Za-z])[^\s/]{6,}(?!\S)")
 MAX_LINES_TO_VALUE = 3
 """How far a ``value`` field may follow the field that names the secret."""
 _URL_PASSWORD = re.compile(r"(://[^\s/:@]*:)(?!\d{1,5}/[^@]*$).*@")
+"""A password that may contain spaces."""
 _BEFORE_HOST = re.compile(
     r"://[^\s/]*$|^\s*(?:upstream|(?:use_|default_)?backend|frontend|listen|server(?: \S+)?|\[program:)\s*$"
 )
@@ -82,7 +84,6 @@ _PRIVATE_MODE = re.compile(
     r"""(?i)\s*["']?(?:(?:ipc|cgroupns)?mode|ipc|cgroup(?:ns)?|propagation|visibility)["']? ?[:=] ?["']?r?private["',]*"""
 )
 """A setting for which "private" is a keyword, such as a container's ``IpcMode``."""
-_IMAGE_DIGEST = re.compile(r"(@sha256:[0-9a-f]{12})[0-9a-f]{52}\b")
 _IMAGE_ID = re.compile(r"ID: sha256:[0-9a-f]{64}")
 _RUN = re.compile(r"[A-Za-z0-9]+")
 _DIGEST = re.compile(r"(?<![\w=])([0-9a-f]{12})[0-9a-f]{0,52}(?![\w@])")
@@ -186,12 +187,8 @@ class LineMasker:
             return self._redact(_DIGEST.sub(r"\1", text))
         if self._kind is ChangeKind.PACKAGE:
             return text
-        text = self._redact(mask_credentials(_IMAGE_DIGEST.sub(r"\1", text)))
-        if self._kind is ChangeKind.SCHEMA:
-            return text
-        for it in reversed(list(unknown_values(text))):
-            text = f"{text[: it.start()]}{MASK}{text[it.end() :]}"
-        return _RUN.sub(_mask_random, text)
+        text = self._redact(text)
+        return text if self._kind is ChangeKind.SCHEMA else mask_unknown(text)
 
 
 def secrets_in(
@@ -255,7 +252,7 @@ def named_secrets(lines: Sequence[str]) -> Iterator[tuple[int, str, str]]:
 
 def _possible_secrets(variable: str, line: str) -> Iterator[str]:
     """Yield the values in a line that look generated or are not known to be harmless."""
-    yield from (it[0] for it in unknown_values(mask_credentials(line[:MAX_LINE_CHARS])))
+    yield from (it[0] for it in unknown_values(_without_credentials(line[:MAX_LINE_CHARS])))
     if not variable:
         runs = _RUN.findall(_DIGEST.sub("", line))
         yield from (it for it in runs if len(it) >= MIN_UNNAMED_SECRET and looks_random(it))
@@ -270,6 +267,12 @@ def _possible_secrets(variable: str, line: str) -> Iterator[str]:
             yield value
         elif "://" in value or not may_show_variable(variable, value):
             yield from filter(looks_random, _RUN.findall(value))
+
+
+def _without_credentials(line: str) -> str:
+    for credential in list(credentials_in(line)):
+        line = line.replace(credential, MASK)
+    return line
 
 
 def _secrets_of_text(text: str) -> Iterator[tuple[str, str]]:
@@ -294,15 +297,10 @@ def _secrets_of_text(text: str) -> Iterator[tuple[str, str]]:
         text = rest[end + 1 :]
 
 
-def _mask_random(run: re.Match[str]) -> str:
-    is_digest = run.string.endswith("@sha256:", 0, run.start())
-    return MASK if looks_random(run[0]) and not is_digest else run[0]
-
-
 def _mask_variable(name: str, value: str) -> str:
     if not may_show_variable(name, _bare(value)):
         return MASK
-    return _mask_named(value)
+    return mask_urls(_mask_named(_URL_PASSWORD.sub(rf"\1{MASK}@", value)), is_variable=True)
 
 
 def _mask_inline(found: re.Match[str]) -> str:

@@ -20,13 +20,12 @@ MAX_LISTED = 10
 CONTENTS = """\
 It contains what this inspection read: names of hosts, users and files, IP addresses, command lines
 and environment variables, configuration files, the ends of logs, the probed pages, and the status of
-the data stores. Recognised secrets are masked, and so are visitors' IP addresses, mail addresses
-and the values in SQL statements. Masking can miss an unusual secret or a person's data, so read the
-file before you share it: xzless {path}"""
+the data stores. Logs are masked as on the screen, and settings keep only values that are known to be
+harmless. An application's own log messages stay. To read the file, run: xzless {path}"""
 ACCOUNT_CONTENTS = """\
 It contains AWS's responses, also about resources outside the scope: the account's id, names, tags,
-DNS records, security groups, variables, metrics, logged errors and CloudTrail events. Recognised
-secrets are masked. Masking can miss an unusual one, so read the file before you share it: xzless {path}"""
+DNS records, security groups, variables, metrics, logged errors and CloudTrail events. Errors are
+masked as on the screen, and variables keep only harmless values. To read the file, run: xzless {path}"""
 
 
 def recorded(request: InspectionRequest, path: Path) -> tuple[Inspection, str]:

@@ -19,9 +19,13 @@ def redact_fields(value: _Value) -> _Value:
 class FieldRedactor:
     """Redacts successive versions of an immutable value, and skips the parts that have not changed."""
 
-    def __init__(self, keeps: Callable[[msgspec.Struct], bool] = lambda _: False) -> None:
+    def __init__(
+        self,
+        keeps: Callable[[msgspec.Struct], bool] = lambda _: False,
+        edit: Callable[[str], str] = redact_output,
+    ) -> None:
         """``keeps`` selects the structs that must stay exact, such as the target of a fix."""
-        self._keeps = keeps
+        self._keeps, self._edit = keeps, edit
         self._clean: object = None
 
     def redact(self, value: _Value) -> _Value:
@@ -33,7 +37,7 @@ class FieldRedactor:
         """Redact ``value``, given the result for the same field of the previous version."""
         kind: type[Any] = value.__class__
         if kind is str:
-            return value if (text := redact_output(value)) == value else text
+            return value if (text := self._edit(value)) == value else text
         if (
             kind is int
             or kind is float

@@ -1,15 +1,18 @@
 """The hosts that record a machine's answers and that replay them."""
 
+import glob
 import json
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Generator
+from collections.abc import Generator
 from contextlib import contextmanager
+from fnmatch import fnmatchcase
 from typing import Any
 
 import msgspec
 
+from engine.core.redaction import MASK
 from engine.host.guard import install_guard
 from engine.host.readings import Answer, Instant, NotRecordedError, Question, current_strand, using
 from engine.host.values import (
@@ -111,18 +114,16 @@ class ReplayingHost(_VirtualTime):
 
     is_this_machine = False
 
-    def __init__(
-        self, recording: HostRecording, redact: Callable[[Any], Any] = lambda it: it
-    ) -> None:
-        """Index ``recording``. ``redact`` is what was applied to the subjects of its questions."""
+    def __init__(self, recording: HostRecording) -> None:
+        """Index ``recording``."""
         super().__init__(recording.start)
-        self._redact = redact
         self._readings = {it.reading for it in recording.answers}
         self._asked = Counter[tuple[str, str]]()
         self._answers: dict[str, dict[str, list[StoredAnswer]]] = {}
         for it in recording.answers:
             by_strand = self._answers.setdefault(_key(it.reading, it.subject), {})
             by_strand.setdefault(it.strand, []).append(it)
+        self._masked = sorted((it for it in self._answers if MASK in it), key=len, reverse=True)
 
     def recall(self, question: Question) -> Answer:
         """Return the recorded answer, and advance the caller's clocks to its time."""
@@ -131,7 +132,7 @@ class ReplayingHost(_VirtualTime):
             return Answer(error=NotRecordedError(*missing_answer().args))
         subject = to_json(question.subject)
         if (key := _key(name, subject)) not in self._answers:
-            key = _key(name, self._redact(subject))
+            key = next((it for it in self._masked if _fits(it, key)), key)
         if (by_strand := self._answers.get(key)) is None:
             self.add_gap(f"no answer to {key[:MAX_GAP_CHARS]}")
             return Answer(error=missing_answer())
@@ -159,6 +160,11 @@ class ReplayingHost(_VirtualTime):
 def _wait_ns(question: Question, is_repeated: bool) -> int:
     """Let time pass in a loop that waits more often than the recorded one did, so that it ends."""
     return 100_000_000 if is_repeated and question.reading.name == "clock.sleep" else 0
+
+
+def _fits(masked: str, key: str) -> bool:
+    """Check whether a stored question is ``key`` with some parts masked."""
+    return fnmatchcase(key, "*".join(map(glob.escape, masked.split(MASK))))
 
 
 def _key(name: str, subject: object) -> str:

@@ -14,7 +14,6 @@ import structlog
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.process.scheduler import next_tick
-from engine.core.redacted_fields import redact_fields
 from engine.notify.channel import PERMANENT_ERROR_RETRY_S, Channel, DeliveryError, Notification
 from engine.notify.delivery import (
     DeliveredState,
@@ -28,6 +27,7 @@ from engine.notify.delivery import (
 )
 from engine.notify.journal import DeliveryIntent, DeliveryJournal
 from engine.notify.message import NotificationMessage, to_plain_line
+from engine.notify.page_text import for_page
 
 FIRST_PAUSE_S = 1.0
 MAX_PAUSE_S = 60.0
@@ -188,7 +188,7 @@ class Sender:
         self._journal.intend(self.name, due.slot, intent)
         letter = Notification(
             due.act,
-            redact_fields(due.message),
+            for_page(due.message),
             f"{due.slot.replace('/', '-')}-{intent.number}",
             repeats=maybe and (repeats or due.act is DeliveryAction.OPEN),
             receipt=self._receipt(due, told),

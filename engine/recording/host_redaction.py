@@ -1,21 +1,23 @@
-"""Removes the secrets from a machine's recorded answers. No I/O.
+"""Applies the redactor to a machine's recorded answers. No I/O.
 
-Unlike a diff, a recording must still parse, so only the secret itself is replaced and not the rest
-of its line. A secret that a setting names is also replaced wherever else it appears.
+A log is masked as on a screen. Of settings, variables and commands, a recording keeps what a diff
+would show, and the names that the inspection has used. Unlike a diff it must still parse, so only
+the value itself is replaced, and not the rest of its line. It is also replaced wherever else it appears.
 """
 
+import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from functools import cache, partial
 from itertools import islice, pairwise
 from typing import Any
 
 from msgspec.structs import replace
 
 from engine.changes.masking import named_secrets
-from engine.core.job_arguments import mask_job_arguments
-from engine.core.redaction import redact_output
-from engine.core.secret_forms import MASK, credentials_in, mask_credentials
-from engine.core.secret_names import (
+from engine.core.redaction import MASK, printable, redact_example, redact_export, redact_output
+from engine.core.redaction.names import (
+    MIN_SECRET_CHARS,
     SECRET_HINT,
     announces_identifier,
     holds_credential,
@@ -23,138 +25,221 @@ from engine.core.secret_names import (
     is_login,
     is_secret_file,
     is_secret_name,
+    may_show_variable,
 )
+from engine.core.redaction.rules import Level, credentials_in, label_level
+from engine.core.redaction.values import mask_unknown, mask_urls, mask_words
 from engine.host.kernel import is_table
 from engine.host.recording import HostRecording, StoredAnswer
 from engine.host.values import from_json, to_json
-from engine.recording.host_anonymity import FREE_TEXT_FIELDS, LOG_LINE, Anonymiser
-from engine.recording.stored_texts import TextEditor, path_of
+from engine.recording.host_anonymity import StandIns
+from engine.recording.stored_texts import LOG_LINE, VARIABLE, TextEditor, path_of
 
-MIN_REPEATED_CHARS, MAX_REPEATED, MAX_COMMAND_CHARS = 6, 512, 4_000
+MAX_REPEATED, MAX_COMMAND_CHARS = 1_024, 4_000
+_LOGS = re.compile(
+    r"log\.|held_file\.lines|discovery\.written_file|file\.service_end|test\.(?:plugin|page|flow)|systemd\.output|work\.log"
+)
+_FILES = re.compile(r"file\.(?:bytes|regular|whole)|config\.bytes")
+_NAMING = re.compile(
+    r"file\.(?:status|bytes|regular|names)|config\.bytes|(?:account|aws|docker|log|tool)\.|\w+\.login|test\.page"
+)
+"""The readings whose success shows that their arguments are names. Others return fields with fixed names."""
+_LOG_FIELDS = frozenset({"MESSAGE", "log", "msg", "message", "Output", "stderr", "errors"})
+_WRITTEN_FIELD = re.compile(
+    r"(?i)env|exec|cmd|command|args|argv|entrypoint|^test$|^value$|script|stdout|^text$|^output$"
+)
+"""The fields of a platform that hold a user's text."""
+_LOG_FILE = re.compile(r"(?i)(?<![a-z])logs?(?:[/.]|$)|\.(?:out|err)$|/fd/")
+_LOG_ENTRY = re.compile(r"(?:[^\n]|\n(?=[ \t])){1,8000}")
+_REQUEST = re.compile(r'["\t][A-Z]{3,7}[ \t]\S+ HTTP/[\d.]+["\t] ?\d{3}\b')
+_STATEMENT = re.compile(
+    r"(?i)\s*(?:select|insert|update|delete|replace|(?:create|alter) (?:user|role))\s"
+)
+_ASSIGNMENT = re.compile(
+    r"""(?:(?<![\w?&;$-])(?P<name>[A-Z][A-Z\d_]+)(?:=|: +)|(?i:\b(?:\w+_set_header|\w+gi_param|setenv|header_up|header set) +)"""
+    r"""(?P<header>[\w-]+) +)(?P<value>"[^"]*"|'[^']*'|[^/$(`=;]+$|[^\s;]*)"""
+)
+"""A variable or a header in a file."""
+_NAME = re.compile(r"[\w-]+")
+_PROPERTY = re.compile(r"(?m)^([A-Z][a-zA-Z\d]+)=(.*)")
+"""A field in the output of a service manager."""
+_ID_FIELD = re.compile(
+    r"(?:[A-Za-z]+(?:ID|Id|Ids|Arn|Name)|_?[A-Z_]*INVOCATION_ID|[Ii]d|[Ii]mage|[Ss]ubnets)"
+)
+_FIREWALL = re.compile(r"\b(?:ip6?tables|nft)\b")
 _SEPARATOR = re.compile(r"([\n\0])")
 _PRIVATE_KEY = re.compile(
     r"(-----BEGIN [A-Z ]*PRIVATE KEY[A-Z ]*-----).*?(?=-----END|\Z)", re.DOTALL
 )
 _COMMENT = re.compile(r"\s*(?:[#;]|//)")
 _CERTIFICATE = re.compile(r"(-----BEGIN CERTIFICATE-----[\w+/=\s]+-----END CERTIFICATE-----)")
-_MAY_HAVE_SECRET = re.compile(r"[@?]|[\w+/-]{16}|\s-[pauw]")
 _NO_PASSWORD = re.compile(r"[\d.:]{0,21}(?:/tcp)?|\.?/[\w./-]*|\S+\.pid")
 """The port, the address or the file that ``-p`` and ``-a`` name in many programs."""
-_HASHED = re.compile(r"\$(?:\d\w?|apr1|y|argon2\w*)\$[\w$./,=+-]{16,}")
-_FILES, _LOGS = (
-    ("file.", "config."),
-    ("log.", "held_file.", "discovery.written_file", "file.service_end"),
-)
-"""The starts of the names of the readings that return any file, and of those that return a log."""
-_LOGGED_PASSWORD = re.compile(
-    r"""(?i)(passw(?:or)?d(?:=|["']: ?)(["'])|passw(?:or)?d=)(?(2)[^"']+|[^\s&;,"']+)"""
-)
-"""An assignment in a log line. Unlike in a setting, a word after "password:" is usually prose."""
-_QUERY_VALUE = re.compile(
-    r"""(?i)(?<=[?&])(?:(\w{0,40}(?:pass|pwd|code|sid|session|auth|sig)\w{0,20}=)"""
-    r"""|([\w.-]{1,60}=)(?=[^\s&"'\\]{16}))[^\s&"'\\]+"""
-)
-"""A value in a logged URL that may sign a visitor in, by its name or by its length."""
 _ARGUMENT = re.compile(
     r"""(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|(\S.*?))(?=\)*\s*[;{](?:\s|$))"""
 )
 """The last argument of a statement in a file with semicolons and braces."""
-_VARIABLE = re.compile(r"(?<![^\0])(\w{1,200})=[^\0]*")
-_TIMED_LINE = re.compile(rf"{LOG_LINE.pattern}|\d\d:\d\d:\d\d ")
-_PLAIN_FIELDS = ("", "key", "PWD", "OLDPWD", "password_env")
+_VARIABLE = re.compile(r"(?<![^\0])([A-Za-z_][\w.]{0,200})=([^\0]*)")
+_PLAIN_FIELDS = ("", "key", "Key", "PWD", "OLDPWD", "password_env")
 _PROSE = re.compile(r"[^=@]*\b[Pp]assword [a-z]+ [a-z]+ [^=@]*")
 
 
 class HostRedactor:
     """Redacts the JSON values of one recording."""
 
-    def __init__(self) -> None:
+    def __init__(self, conclusions: Iterable[str] = ()) -> None:
+        """``conclusions`` is the outline of the inspection, whose names are on its screen anyway."""
+        named = [it.partition(" ")[2] for it in conclusions if it.startswith(("service ", "site "))]
+        self._names = {"secret", *_names_in(" ".join(named))}
+        words = {word for it in named for word in re.findall(r"[a-z]+", it) if is_secret_name(word)}
+        # A site may be called "auth". That word is a label only where it gets a value.
+        self._own_words = re.compile(
+            rf"""(?<=<)secret(?=>)|(?<![A-Za-z])(?:{"|".join(words) or "(?!)"})(?![a-z]|["']? *(?:=|: +[^\s{{])|\s+["'\w])"""
+        )
         self._secrets: set[str] = set()
+        self._edits: dict[str, str] = {}
         self._repeated: re.Pattern[str] | None = None
-        self._texts: dict[tuple[str, bool], str] = {}
-        self._lines: dict[str, str] = {}
-        self._masker = TextEditor(self._text, words=self._words)
+        self._text, self._line, self._entry = (
+            cache(self._text),
+            cache(self._line),
+            cache(self._entry),
+        )
         self._replacer = TextEditor(self._without_repeated)
-        self._anonymiser = Anonymiser()
+        self._addresses = StandIns()
 
     def recording(self, recording: HostRecording) -> HostRecording:
         """Return the redacted recording, and learn its secrets for later calls of ``value``."""
+        for it in recording.answers:
+            self._learn_names(it)
         masked = [it if _is_kernel_table(it) else self._masked(it) for it in recording.answers]
         if longest := sorted(self._secrets, key=len, reverse=True)[:MAX_REPEATED]:
             self._repeated = re.compile("|".join(map(re.escape, longest)))
         for it in masked:
-            self._anonymiser.learn(it)
+            self._addresses.learn(it, is_log=_is_log(it), is_file=bool(_FILES.match(it.reading)))
         return replace(recording, answers=[self._finished(it) for it in masked])
-
-    def subject(self, stored: Any) -> Any:  # noqa: ANN401 - A JSON value.
-        """Mask the secrets that a question shows by itself. Two questions stay distinct."""
-        return self._masker.value(stored)
 
     def value(self, plain: Any) -> Any:  # noqa: ANN401 - A JSON value.
         """Mask plain JSON in the same way as the recording: its own secrets, and those of the recording."""
-        return self._anonymiser.addresses(self._replacer.member(self._masker.member(plain)))
+        return self._addresses.replaced(self._replacer.member(self._editor("name").member(plain)))
+
+    def _learn_names(self, it: StoredAnswer) -> None:
+        """Learn the names that a question has used successfully, and the ids of the kernel and the platforms."""
+
+        def learn(text: str, name: str) -> str:
+            if editor.document(text) is None and "\n" in text.strip():
+                for line in text.split("\n"):
+                    field = _PROPERTY.fullmatch(line)
+                    learn(*(field.group(2, 1) if field else (line, "")))
+            elif _ID_FIELD.fullmatch(name):
+                self._names.update(_names_in(text))
+            return text
+
+        editor = TextEditor(learn)
+        if it.value and _NAMING.match(it.reading):
+            self._names.update(_names_in(json.dumps(it.subject)))
+        if path_of(it).endswith(("/cgroup", "/if_inet6")):
+            self._names.update(_names_in(str(it.value).replace("\\n", " ")))
+        elif it.reading.startswith(("aws.", "docker.", "tool.", "test.program")):
+            editor.value(it.value)
+
+    def _editor(self, kind: str) -> TextEditor:
+        return TextEditor(partial(self._text, kind), words=self._words)
 
     def _masked(self, it: StoredAnswer) -> StoredAnswer:
         if it.reading == "test.plugin":
             # Any argument can be a password, as in check_snmp -C. The strand identifies the check.
             argv, *others = it.subject
             it = replace(it, subject=[to_json(from_json(argv, {})[:1]), *others])
-        editor, path = self._masker, path_of(it).removesuffix("/etc/passwd")
-        if it.reading.startswith(_LOGS):
-            editor = editor._replace(text=self._log)
-        elif it.reading == "aws.call":  # The field "Key" has the name of a tag.
-            editor = editor._replace(
-                text=lambda text, name: self._text(text, name * (name != "Key"))
-            )
-        elif it.reading.startswith(_FILES) and is_secret_file(path):
+        is_file = _FILES.match(it.reading)
+        editor = self._editor("log" if _is_log(it) else "setting" if is_file else "field")
+        if _FIREWALL.search(path_of(it)[:200]):
+            editor = self._editor("name")
+        if is_file and is_secret_file(path_of(it).removesuffix("/etc/passwd")):
             editor = editor._replace(content=_without_values)
-        value, error = editor.value(it.value), self._masker.member(it.error)
-        return replace(it, subject=self.subject(it.subject), value=value, error=error)
+        elif it.reading == "account.variables":
+            editor = editor._replace(
+                text=lambda text, name: self._variable(name, text) if name else text
+            )
+        value, error = editor.value(it.value), self._editor("name").member(it.error)
+        return replace(it, value=value, error=error)
 
     def _finished(self, it: StoredAnswer) -> StoredAnswer:
-        if not (is_table := _is_kernel_table(it)):
-            subject, value = map(self._replacer.value, (it.subject, it.value))
-            it = replace(it, subject=subject, value=value, error=self._replacer.member(it.error))
-        return self._anonymiser.answer(it, is_table=is_table)
+        if _is_kernel_table(it):
+            return self._addresses.table(it)
+        if it.reading.startswith("test."):  # A service's own test gets its arguments and variables.
+            edited = TextEditor(lambda text, _: self._edits.get(text, text)).value(it.subject)
+            it = replace(it, subject=edited)
+        parts = (
+            *map(self._replacer.value, (self._editor("name").value(it.subject), it.value)),
+            self._replacer.member(it.error),
+        )
+        subject, value, error = map(self._addresses.replaced, parts)
+        return replace(it, subject=subject, value=value, error=error)
 
     def _words(self, words: list[str]) -> list[str]:
         """Mask the secrets of a command, in which an option and its value may be separate words."""
         masked = list(words)
         for index, secret in _secret_arguments(words):
-            self._learn(secret)
-            masked[index] = masked[index].replace(secret, MASK)
+            masked[index] = masked[index].replace(secret, self._secret(secret))
         return masked
 
-    def _text(self, text: str, name: str = "") -> str:
-        """Mask a text that is the value of the field or the variable ``name``."""
-        if text and _is_secret_field(name) and not is_harmless_under_secret_name(name, text):
-            self._learn(text)
-            return MASK
-        if name == "Env" or text.endswith("\0"):
-            text = _VARIABLE.sub(_without_secret_value, text)
-        if (key := (text, name in FREE_TEXT_FIELDS)) not in self._texts:
-            self._texts[key] = self._document(*key)
-        return self._texts[key]
-
-    def _log(self, text: str, _name: str = "") -> str:
-        return self._text(text, "log")
-
-    def _document(self, text: str, is_log: bool) -> str:
-        if (edited := self._masker.document(text)) is not None:
+    def _text(self, kind: str, text: str, name: str) -> str:
+        """Mask the value of the field ``name``. ``kind`` is log, setting, field (of a platform) or name."""
+        if name.startswith(VARIABLE) and kind not in ("log", "name"):
+            return self._variable(name[1:], text)
+        if text and _is_secret_field(name := name.lstrip(VARIABLE)):
+            return self._under_secret_name(name, text)
+        kind = "log" if name in _LOG_FIELDS else kind
+        if (edited := self._editor(kind).document(text)) is not None:
             return edited
         if len(parts := _CERTIFICATE.split(text)) > 1:  # A certificate is public.
-            parts[::2] = (self._document(it, is_log) for it in parts[::2])
+            parts[::2] = (self._text(kind, it, name) for it in parts[::2])
             return "".join(parts)
-        pieces = _SEPARATOR.split(_PRIVATE_KEY.sub(rf"\1\n{MASK}\n", text))
+        text = _PRIVATE_KEY.sub(rf"\1\n{MASK}\n", text)
+        if kind == "log" and label_level(name) is Level.LOG:
+            return text and MASK
+        if kind == "log" or _STATEMENT.match(text):
+            return _LOG_ENTRY.sub(lambda entry: self._entry(entry[0]), text)
+        if kind == "name" or (kind == "field" and not _WRITTEN_FIELD.search(name)):
+            return "\n".join(map(self._names_line, text.split("\n")))
+        if name.lower() == "env" or text.endswith("\0"):
+            text = _VARIABLE.sub(lambda it: f"{it[1]}={self._variable(it[1], it[2])}", text)
+        return self._settings(text, kind, name)
+
+    def _names_line(self, text: str) -> str:
+        """Mask a line that consists of names and figures. Only a secret of a known form is removed."""
+        return _with_mailbox(redact_export(text)) if "@" in text else redact_output(text)
+
+    def _entry(self, entry: str) -> str:
+        """Mask a line of a log, with the indented lines below it."""
+        start = -1 if '"jid"' in entry else entry.find('{"')
+        if start >= 0 and (edited := self._editor("log").document(entry[start:])) is not None:
+            return self._entry(entry[:start]) + edited
+        if _REQUEST.search(entry):  # A rule that masks the rest of a line must end at its field.
+            return re.sub(
+                r'(?:(?! HTTP/)[^"\t])+', lambda it: self._entry(it[0]).replace('"', r"\x22"), entry
+            )
+        shown = redact_example(entry, Level.LOG)
+        return entry if shown == printable(entry) else _with_mailbox(shown)
+
+    def _settings(self, text: str, kind: str, owner: str = "") -> str:
+        if (
+            kind == "field"
+            and "\n" in text
+            and all(map(_PROPERTY.fullmatch, filter(None, text.split("\n"))))
+        ):
+            return _PROPERTY.sub(lambda it: f"{it[1]}={self._text(kind, it[2], it[1])}", text)
+        pieces = _SEPARATOR.split(self._own_words.sub(_disguised, text))
         lines = pieces[::2]
-        lines = [_without_job(it) if is_log or _TIMED_LINE.match(it) else it for it in lines]
-        settings = ["" if is_log or not _is_setting(it) else it for it in lines]
         if SECRET_HINT.search(text) or "@" in text or "secure_link" in text:
-            for index, name, secret in named_secrets([_suspect(it) for it in settings]):
+            for index, name, secret in named_secrets([_suspect(it) for it in lines]):
                 if not _is_section(lines, index):
                     lines[index] = self._without_setting(lines[index], name, secret)
-        pieces[::2] = map(self._line, self._words(lines) if "\0" in text else lines)
-        return "".join(pieces)
+        pieces[::2] = (
+            self._line(it, kind, owner) for it in (self._words(lines) if "\0" in text else lines)
+        )
+        shown = self._edits[text] = _undisguised("".join(pieces))
+        return shown
 
     def _without_setting(self, line: str, name: str, secret: str) -> str:
         """Mask one secret of a line. A further statement in that line is searched by itself."""
@@ -165,38 +250,104 @@ class HostRedactor:
             if found and found.end() < start + len(secret):
                 secret = found[1] or found[2] or found[3] or ""
                 line, rest = line[: found.end()], line[found.end() :]
-        if name == "://" or holds_credential(name, secret):
-            self._learn(secret)
         for _, *further in islice(named_secrets([rest]), 1):
             rest = self._without_setting(rest, *further)
-        return (_without(line, name, secret) if secret else line) + rest
+        if not secret or (
+            name and f"{name}{secret}" in line and re.match(r"/|@[a-z]{3,10}$", secret)
+        ):
+            return line + rest  # This is a path through "private", or a name such as auth@file.
+        start = line.find(name) + len(name) if name in line else 0
+        return (
+            line[:start]
+            + line[start:].replace(secret, self._under_secret_name(name, secret), 1)
+            + rest
+        )
 
-    def _line(self, line: str) -> str:
-        if not (_MAY_HAVE_SECRET.search(line) or SECRET_HINT.search(line)):
-            return line
-        if line not in self._lines:
-            shown = line
-            if LOG_LINE.match(line):
-                shown = _QUERY_VALUE.sub(rf"\1\2{MASK}", _LOGGED_PASSWORD.sub(rf"\1{MASK}", line))
-            for _, name, secret in named_secrets([line]) if _COMMENT.match(line) else ():
-                shown = _without(shown, name, secret)
-            edited = self._masker.document(line)
-            self._lines[line] = edited or redact_output(mask_credentials(_HASHED.sub(MASK, shown)))
-        return self._lines[line]
+    def _line(self, line: str, kind: str, owner: str) -> str:
+        if LOG_LINE.match(line):
+            return self._entry(line)
+        if (edited := self._editor(kind).document(line)) is not None:
+            return edited
+        for _, name, secret in named_secrets([line]) if _COMMENT.match(line) else ():
+            line = self._without_setting(line, name, secret)
+        masked = _ASSIGNMENT.sub(self._assignment, line)
+        shown = self._edits[line] = mask_unknown(
+            _with_mailbox(redact_export(masked)), partial(self._unknown, is_repeated=False), owner
+        )
+        return shown
 
-    def _learn(self, secret: str) -> None:
+    def _assignment(self, found: re.Match[str]) -> str:
+        value = found["value"].strip("\"'")
+        head = found[0].removesuffix(found["value"])
+        return head + found["value"].replace(
+            value, self._variable(found["name"] or found["header"], value)
+        )
+
+    def _variable(self, name: str, value: str) -> str:
+        if name in _PLAIN_FIELDS and value.startswith("/"):
+            shown = value
+        elif _is_secret_field(name):
+            shown = self._under_secret_name(name, value)
+        elif is_login(value[:MAX_COMMAND_CHARS]):
+            shown = self._secret(value)
+        else:
+            shown = mask_urls(value, self._unknown, is_variable=True)
+            if not may_show_variable(name, value):
+                shown = mask_words(shown, self._unknown)
+            shown = self._settings(shown, "setting", name)
+        self._edits[value] = shown
+        return shown
+
+    def _under_secret_name(self, name: str, value: str) -> str:
+        """Mask a value whose name suggests a secret. ``AUTH_URL`` still shows where a service connects."""
+        if is_harmless_under_secret_name(name, value):
+            return value
+        if name in ("", "://") or holds_credential(name, value) or "=" in value.partition("://")[0]:
+            return self._secret(value, is_repeated=bool(name))
+        shown = mask_urls(value, self._unknown, is_variable=True)
+        return mask_words(shown, self._unknown, keeps_keywords=False)
+
+    def _unknown(self, value: str, *, is_repeated: bool = True) -> str:
+        """Mask a value that is not known to be harmless, unless the inspection has used it as a name."""
+        if self._names.issuperset(_NAME.findall(value := _undisguised(value))):
+            return value
+        # A number or a dotted name is too often also a time or an address.
+        key = value.rpartition("/")[2]
+        return self._secret(key, is_repeated=is_repeated and not re.search(r"^\d+$|[.:]", key))
+
+    def _secret(self, secret: str, *, is_repeated: bool = True) -> str:
         # A password such as "postgres" also names a service, which must stay recognisable.
         is_word = re.fullmatch(r"[A-Za-z]?[a-z_-]{0,15}|[A-Z_]*|[\d.]{0,7}|[/$<{%].*", secret)
-        if len(secret) >= MIN_REPEATED_CHARS and not is_word:
-            self._secrets.add(secret)
+        if is_repeated and len(secret) >= MIN_SECRET_CHARS and not is_word:
+            self._secrets.add(_undisguised(secret))
+        return MASK
 
     def _without_repeated(self, text: str, _name: str = "") -> str:
         return self._repeated.sub(MASK, text) if self._repeated else text
 
 
-def _without_job(line: str) -> str:
-    # JSON is masked field by field, so that it still parses, unless it is a job itself.
-    return line if line[:2] == '{"' and '"jid"' not in line else mask_job_arguments(line)
+def _names_in(text: str) -> Iterator[str]:
+    """Yield the words of a text, and the short form of each container's id."""
+    for word in _NAME.findall(text):
+        yield from (word, word[:12]) if len(word) == 64 else (word, word.rpartition("-")[2])
+
+
+def _with_mailbox(text: str) -> str:
+    return text.replace("<mail>", "user@example.org")
+
+
+def _disguised(word: re.Match[str]) -> str:
+    return f"qzq{word[0][::-1]}qzq"
+
+
+def _undisguised(text: str) -> str:
+    return re.sub(r"qzq([a-z]+?)qzq", lambda word: word[1][::-1], text)
+
+
+def _is_log(it: StoredAnswer) -> bool:
+    return bool(
+        _LOGS.match(it.reading) or (_FILES.match(it.reading) and _LOG_FILE.search(path_of(it)))
+    )
 
 
 def _is_kernel_table(it: StoredAnswer) -> bool:
@@ -210,34 +361,19 @@ def _is_section(lines: list[str], index: int) -> bool:
     return found is not None and "".join(lines[index + 1 : index + 2]).startswith(f"{found[1]} ")
 
 
-def _is_setting(line: str) -> bool:
-    return not (LOG_LINE.match(line) or _COMMENT.match(line) or line[:2] == '{"')
-
-
 def _suspect(line: str) -> str:
-    """Return "" for a sentence, and for a list of names such as ``After=ask-password.service``."""
+    """Return "" for a log line, a sentence, and a list of names such as ``After=ask-password.service``."""
     name, has_value, value = line.partition("=")
     is_directory = name in ("PWD", "OLDPWD") and value.startswith("/")
-    if value == MASK:
-        return ""
     is_list = has_value and name.isalpha() and not re.search(r"=|://", value)
-    return (
-        ""
-        if is_directory or _PROSE.fullmatch(line[:500]) or (is_list and announces_identifier(name))
-        else line
-    )
+    is_text = LOG_LINE.match(line) or _COMMENT.match(line) or _PROSE.fullmatch(line[:500])
+    is_plain = is_text or is_directory or line[:2] == '{"' or value == MASK
+    return "" if is_plain or (is_list and announces_identifier(name)) else line
 
 
 def _is_secret_field(name: str) -> bool:
     """Check the name of a field, a header or a variable. A field named "key" is usually an id."""
     return name not in _PLAIN_FIELDS and "/" not in name and is_secret_name(name)
-
-
-def _without_secret_value(variable: re.Match[str]) -> str:
-    """Mask a login, and a secret variable of several lines, of which only the first has the name."""
-    name, _, value = variable[0].partition("=")
-    is_secret = is_login(value[:MAX_COMMAND_CHARS]) or ("\n" in value and _is_secret_field(name))
-    return f"{name}={MASK}" if is_secret else variable[0]
 
 
 def _without_values(text: str, _name: str) -> str:
@@ -248,17 +384,6 @@ def _without_values(text: str, _name: str) -> str:
         re.match(r"\s*(?:export )?[\w.-]{1,40}\s*=(?=\s*[^=\s])", it) for it in text.splitlines()
     )
     return "".join(f"{it[0] if it else '# '}{MASK}\n" for it in lines)
-
-
-def _without(line: str, name: str, secret: str) -> str:
-    if name == "://":
-        return line.replace(f":{secret}@", f":{MASK}@").replace(f"//{secret}@", f"//{MASK}@")
-    if name and f"{name}{secret}" in line and secret.startswith("/"):
-        return line  # This is a path through a directory such as "private".
-    if name and f"{name}{secret}" in line and re.fullmatch(r"@[a-z]{3,10}", secret):
-        return line  # This is a qualified name, such as auth@file.
-    start = line.find(name) + len(name) if name in line else 0
-    return line[:start] + line[start:].replace(secret, MASK, 1)
 
 
 def _secret_arguments(words: list[str]) -> Iterator[tuple[int, str]]:

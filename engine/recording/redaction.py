@@ -3,7 +3,6 @@
 Names of services, hosts, files and database objects stay, because a diagnosis is about them.
 """
 
-import ipaddress
 import re
 from collections.abc import Callable
 from functools import lru_cache
@@ -11,23 +10,20 @@ from functools import lru_cache
 import msgspec
 from msgspec.structs import replace
 
+from engine.core.redaction import redact_example, redact_export
 from engine.core.types import PlanProposed, PlanRequested
 from engine.recording.file import IncidentRecording, RecordedInput
+from engine.recording.host_anonymity import StandIns
 from engine.remediation.resources.bindings import Binding
-from engine.telemetry.redaction import redact_export
 
 REMOVED = "<removed>"
 _FREE_TEXT = frozenset({"text", "person", "author", "title", "why", "stack", "diff"})
 """The fields that hold what a person wrote, a person's name, or the contents of a file."""
+_LOGGED = frozenset({"body", "detail"})
+"""The fields with the text of a log line or of a span's error."""
 _COMMANDS = frozenset({"status", "restart", "roll_back", "read", "turn"})
 """The fields of a binding that hold a user's command."""
 _PLACEHOLDER = re.compile(r"\{(?:release|value)\}")
-_ADDRESS = re.compile(
-    r"(?<![\w.])(?:\d{1,3}(?:\.\d{1,3}){3}(?!\w|\.\d)|(?<![0-9a-f]:)[23][0-9a-f]{3}:[0-9a-f:]{2,})",
-    re.IGNORECASE,
-)
-_LOGIN = re.compile(r"(?<= - )(?!- )\S{1,256}(?= \[(?!Errno)| \d\d/\w{3}/)")
-"""The user field of an access log, in which some clients send an API key."""
 _FIELD = re.compile(rb'("(?:[^"\\]|\\.)*+")(?::("(?:[^"\\]|\\.)*+"))?')
 _BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{86}==)\Z")
 """A digest, a public key or a signature."""
@@ -40,21 +36,12 @@ FieldEditor = Callable[[str, str], str]
 
 def redacted(recording: IncidentRecording) -> IncidentRecording:
     """Return ``recording`` without secrets, personal data, public addresses, notes and diffs."""
-    addresses: dict[str, str] = {}
-
-    def placeholder(match: re.Match[str]) -> str:
-        try:
-            if not ipaddress.ip_address(match[0]).is_global:
-                return match[0]
-        except ValueError:
-            return match[0]
-        number = len(addresses) + 1  # The range 198.18.0.0/15 is reserved for tests.
-        return addresses.setdefault(match[0], f"198.18.{number >> 8 & 255}.{number & 255}")
+    addresses = StandIns()
 
     def edit(field: str, text: str) -> str:
         if field in _FREE_TEXT and text:
             return "" if field in ("stack", "diff") else REMOVED
-        return _ADDRESS.sub(placeholder, _LOGIN.sub(REMOVED, redact_export(text)))
+        return addresses.in_text(redact_example(text) if field in _LOGGED else redact_export(text))
 
     bindings = _without_arguments(msgspec.to_builtins(recording.resources))
     resources = msgspec.convert(bindings, dict[str, Binding])

@@ -1,6 +1,7 @@
 """Edits each text in the JSON values of a machine's recording, also inside JSON documents. No I/O."""
 
 import json
+import re
 import zlib
 from collections.abc import Callable
 from typing import Any, NamedTuple, cast
@@ -8,6 +9,13 @@ from typing import Any, NamedTuple, cast
 from engine.host.recording import StoredAnswer
 
 MAX_UNPACKED_BYTES = 4 << 20
+VARIABLE = "$"
+"""Precedes a name that a user has chosen: that of a variable, a label or a tag."""
+LOG_LINE = re.compile(
+    r"\[?(?:\d{4}[-/]\d\d|\d\d?[-/ ][A-Z][a-z]{2}\b|[A-Z][a-z]{2} [A-Z \d][a-z\d]+ |\d+:[A-Z] \d\d |\d\d:\d\d:\d\d )"
+    r"|\S+(?: \S+){2,3} \[\d\d/"
+)
+_VARIABLE_GROUPS = ("env", "environment", "variables", "labels", "annotations", "options", "tags")
 _GZIP_MAGIC, _GZIP = b"\x1f\x8b", 16 + zlib.MAX_WBITS
 
 
@@ -36,9 +44,13 @@ class TextEditor(NamedTuple):
             case {"bytes": str(content)}:
                 return {"bytes": self._bytes(content, name)}
             case {"tuple": [str(key), str(it)]} if not key.startswith("-"):
-                return {"tuple": self._pair(key, it)}
+                return {"tuple": self._pair(key, it, key)}
             case {"dict": list(pairs)}:
-                return {"dict": [self._pair(*it) for it in cast("list[list[object]]", pairs)]}
+                rows = cast("list[list[object]]", pairs)
+                label = next((it for key, it in rows if key in ("name", "Key")), None)
+                return {
+                    "dict": [self._pair(key, it, _name_of(key, name, label)) for key, it in rows]
+                }
             case dict():
                 return {
                     key: self.value(it, name)
@@ -59,22 +71,19 @@ class TextEditor(NamedTuple):
         return text if edited == found else json.dumps(edited) + "\n" * text.endswith("\n")
 
     def member(self, found: Any, name: str = "") -> Any:  # noqa: ANN401 - A JSON value.
-        """Return an edited copy of plain JSON. The members of an object such as ``passwords`` keep its name."""
+        """Return an edited copy of plain JSON."""
         match found:
             case str():
                 return self.text(found, name)
             case list():
                 return [self.member(it, name) for it in self._items(found)]
             case dict():
-                is_group = name.lower().endswith(("passwords", "secrets", "tokens"))
                 members = cast("dict[str, object]", found)
-                # In a list of variables, each has the members "name" and "value".
-                names = {"value": own} if isinstance(own := members.get("name"), str) else {}
+                label = members.get("name")
                 return {
-                    key: self.member(it, name if is_group else names.get(key, key))
-                    for key, it in members.items()
+                    key: self.member(it, _name_of(key, name, label)) for key, it in members.items()
                 }
-            case int() if "passw" in name.lower() and found > 99:
+            case int() if found > 99:
                 return found if (edited := self.text(str(found), name)) == str(found) else edited
             case _:
                 return found
@@ -96,8 +105,22 @@ class TextEditor(NamedTuple):
     def _items(self, items: Any) -> list[Any]:  # noqa: ANN401 - A JSON list.
         return self.words(items) if all(isinstance(it, str) for it in items) else list(items)
 
-    def _pair(self, key: object, value: object) -> list[object]:
-        return [self.value(key), self.value(value, key if isinstance(key, str) else "")]
+    def _pair(self, key: object, value: object, name: str) -> list[object]:
+        return [self.value(key), self.value(value, name)]
+
+
+def _name_of(key: object, parent: str, label: object) -> str:
+    """Return the name by which a member is judged. In a list of variables, each has a ``label`` and a value."""
+    if parent.lower().endswith(("passwords", "secrets", "tokens")) and key not in (
+        "name",
+        "valueFrom",
+    ):
+        return parent
+    if isinstance(label, str) and key in ("value", "Value"):
+        return VARIABLE + label
+    return (
+        VARIABLE * parent.lower().endswith(_VARIABLE_GROUPS) + key if isinstance(key, str) else ""
+    )
 
 
 def path_of(answer: StoredAnswer) -> str:

@@ -11,7 +11,7 @@ from engine.checks.wording import listed
 from engine.config.services import internal_name
 from engine.consensus.cluster.join_tokens import name_key
 from engine.core.limitation import Limitation
-from engine.core.random_keys import without_generated_ids
+from engine.core.redaction.randomness import without_generated_ids
 from engine.diagnosis.inspection import decide_inspection
 from engine.integrations.aws.diagnosis.traffic import is_measured
 from engine.integrations.aws.find import discover

@@ -17,7 +17,7 @@ from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.settings import FlowConfig, SecretConfig
 from engine.core.codec import Malformed
 from engine.core.process.release import version_running
-from engine.core.secret_forms import MASK
+from engine.core.redaction import MASK
 from engine.host import clock
 from engine.host.recording import RecordingHost, ReplayingHost, observing
 from engine.integrations.aws.scope import AwsConfig
@@ -70,7 +70,7 @@ def record_inspection(request: InspectionRequest) -> tuple[Inspection, Inspectio
     """
     with observing(host := RecordingHost()):
         found = request.run()
-    redactor = HostRedactor()
+    redactor = HostRedactor(outline(found))
     answers = redactor.recording(host.recording)
     stored = replace(request, config=_for_replay(request.config))
     return found, InspectionRecording(
@@ -105,10 +105,10 @@ def replay_inspection(recording: InspectionRecording, target: str = "") -> Repla
         request = msgspec.convert(asked, InspectionRequest)
     except msgspec.ValidationError as error:
         raise Malformed(f"The recording's settings cannot be used: {error}") from None
-    host = ReplayingHost(recording.host, HostRedactor().subject)
+    host = ReplayingHost(recording.host)
     with _time_zone(recording.time_zone), observing(host):
         found = request.run()
-    before, now = recording.outline, HostRedactor().subject(outline(found))
+    before, now = recording.outline, HostRedactor().value(outline(found))
     lost, new = (
         (f"- {it}" for it in before if it not in now),
         (f"+ {it}" for it in now if it not in before),

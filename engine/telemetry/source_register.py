@@ -9,10 +9,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from engine.core.net.url_passwords import mask_url_passwords
+from engine.core.redaction import redact, redact_output
 from engine.stream.state import DropReason
 from engine.telemetry.records import Batch
-from engine.telemetry.redaction import redact
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.unknown_services import UnknownServices
 from engine.telemetry.unparsed_lines import SENDER_HINT, UnparsedLineTracker
@@ -223,7 +222,7 @@ class SourceRegister:
 
 def _short(why: str) -> str:
     """Return a reason as one redacted line of at most ``MAX_WHY`` characters."""
-    return " ".join(redact(mask_url_passwords(why[: 2 * MAX_WHY])).split())[:MAX_WHY]
+    return " ".join(redact(redact_output(why[: 2 * MAX_WHY])).split())[:MAX_WHY]
 
 
 __all__ = ["UNKNOWN_SERVICE_MESSAGE", "SourceRegister", "SourceState", "SourceTracker"]

@@ -11,9 +11,8 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from engine.core.random_keys import replace_random_words
-from engine.core.redaction import redact_output
-from engine.telemetry.redaction import redact
+from engine.core.redaction import redact, redact_output
+from engine.core.redaction.randomness import replace_random_words
 from engine.telemetry.severity import looks_like_failure
 from engine.telemetry.structured import structured_message
 

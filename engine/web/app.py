@@ -1,12 +1,13 @@
 """The routes of the web interface, and the checks that every request passes before its handler."""
 
 import hashlib
+import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from datetime import tzinfo
 from functools import cache, partial
 from pathlib import Path
-from urllib.parse import parse_qs, urlencode, urlsplit
+from urllib.parse import parse_qs, quote, urlencode, urlsplit
 
 from msgspec.structs import replace
 
@@ -37,6 +38,8 @@ _TOO_MANY = WebResponse(
     render_notice_page("Too many requests", "Try again in a few seconds."),
     headers={"Retry-After": "5"},
 )
+_COOKIE = "ic_session"
+_SESSION_SEGMENT = re.compile(r"/~[\da-f]{32}")
 _SIGN_IN = (
     "<h1>Sign in</h1><p>To get a one-time login link, run this on the engine's host:</p>"
     f"<pre>{COMMAND} web</pre>"
@@ -62,8 +65,6 @@ class WebApp:
         self._site = site
         self._origins = OriginPolicy(public_url)
         self._sessions, self._logins = session_store(paths), login_store(paths)
-        # Cookies ignore ports, so two instances on one machine need different names.
-        self._cookie = f"ic_{hashlib.sha256(bytes(paths.root.absolute())).hexdigest()[:8]}"
         # Separate rate limits keep requests without a session from locking out those with one.
         self._anonymous = TokenBucket(5, 20, 0)
         self._public = TokenBucket(5, 20, 0)
@@ -105,26 +106,38 @@ class WebApp:
             return WebResponse(401, page("Sign in", _SIGN_IN, "signin"))
         return await route.handler(request)
 
-    def open_session(self, request: WebRequest, session: Session) -> Mapping[str, str]:
-        """Store a session in place of the browser's current one, and return its cookie header.
+    def open_session(self, request: WebRequest, session: Session) -> tuple[str, Mapping[str, str]]:
+        """Store a session in place of the browser's current one. Return its path and its cookie header.
 
         Raises:
             OSError: The data directory is not writable.
         """
         session = replace(session, expires_ms=session.expires_ms or request.now_ms + SESSION_TTL_MS)
-        self._sessions.remove(request.cookies.get(self._cookie, ""))
+        self._sessions.remove(request.cookies.get(_COOKIE, ""))
         token = self._sessions.add(session, request.now_ms)
-        return self._set_cookie(request, token, (session.expires_ms - request.now_ms) // 1_000)
+        home, max_age_s = self._home(request, token), (session.expires_ms - request.now_ms) // 1_000
+        return home, self._set_cookie(request, token, home, max_age_s)
 
-    def _set_cookie(self, request: WebRequest, token: str, max_age_s: int) -> Mapping[str, str]:
-        # Without a Path, the browser limits the cookie to the prefix under which it sees the pages.
-        # Lax, because a link in a notification must arrive with the cookie.
+    def _home(self, request: WebRequest, token: str) -> str:
+        """Return the path of a session's pages, which no other application on the host can guess.
+
+        A browser sends a cookie to every port of its host, but only for requests below its path.
+        """
+        root = _SESSION_SEGMENT.sub("", quote(request.directory))
+        if self._origins.is_public(request.origin):
+            root = urlsplit(self.public_url).path  # A proxy may have removed this prefix.
+        secret = hashlib.sha256(f"path {token}".encode(errors="replace")).hexdigest()[:32]
+        return "/".join(("", *filter(None, root.split("/")), f"~{secret}/"))
+
+    def _set_cookie(
+        self, request: WebRequest, token: str, home: str, max_age_s: int
+    ) -> Mapping[str, str]:
         secure = "; Secure" if request.origin.startswith("https:") else ""
-        cookie = f"{self._cookie}={token}; Max-Age={max_age_s}; HttpOnly; SameSite=Lax{secure}"
-        return {"Set-Cookie": cookie}
+        flags = f"Path={home}; Max-Age={max_age_s}; HttpOnly; SameSite=Lax{secure}"
+        return {"Set-Cookie": f"{_COOKIE}={token}; {flags}"}
 
     def _session_of(self, request: WebRequest) -> Session | None:
-        session = self._sessions.find(request.cookies.get(self._cookie, ""), self.clock.unix_ms())
+        session = self._sessions.find(request.cookies.get(_COOKIE, ""), self.clock.unix_ms())
         return session if session is not None and self.accepts_session(session) else None
 
     def _bucket_for(self, request: WebRequest, route: Route) -> TokenBucket:
@@ -167,20 +180,21 @@ class WebApp:
             # A browser that is signed in with its device key keeps its buttons.
             session = replace(request.session or session, expires_ms=0)
             try:
-                cookie = self.open_session(request, session)
+                home, cookie = self.open_session(request, session)
             except OSError as error:
                 why = describe_store_error(error)
                 return WebResponse(507, render_notice_page("Not signed in", why))
-            return WebResponse(303, headers={"Location": "./", **cookie})
+            return WebResponse(303, headers={"Location": home, **cookie})
         if request.session is not None:
             return WebResponse(303, headers={"Location": "./"})
         notice = '<p class="banner warn">This link has expired or has already been used.</p>'
         return WebResponse(403, page("Sign in", notice + _SIGN_IN, "login"))
 
     async def _logout(self, request: WebRequest) -> WebResponse:
-        self._sessions.remove(request.cookies.get(self._cookie, ""))
+        self._sessions.remove(token := request.cookies.get(_COOKIE, ""))
+        cookie = self._set_cookie(request, "", self._home(request, token), 0)
         body = page("Signed out", '<h1>Signed out</h1><p><a href="./">Sign in again</a></p>')
-        return WebResponse(200, body, headers=self._set_cookie(request, "", 0))
+        return WebResponse(200, body, headers=cookie)
 
     # --- links in notifications -------------------------------------------------------------------
 

@@ -141,7 +141,8 @@ class _DeviceRoutes:
             key = bytes.fromhex(session.public_key)
             if self._challenges.redeem(login, key, signature, request.now_ms):
                 try:
-                    return _json({}, headers=self._app.open_session(request, session))
+                    home, cookie = self._app.open_session(request, session)
+                    return _json({"home": home}, headers=cookie)
                 except OSError as error:
                     raise _RequestError(507, describe_store_error(error)) from None
         raise _RequestError(

@@ -35,6 +35,8 @@ class WebRequest(NamedTuple):
     cookies: Mapping[str, str] = {}
     is_stream: bool = False
     """Whether the browser asks for the page's live updates instead of the page."""
+    directory: str = ""
+    """The URL's path before ``name``."""
 
 
 class Page(NamedTuple):

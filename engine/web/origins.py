@@ -24,10 +24,14 @@ class OriginPolicy:
             return True
         return False
 
+    def is_public(self, origin: str) -> bool:
+        """Check whether an ``Origin`` header is that of ``public_url``."""
+        return self._public is not None and origin.lower() == str(self._public)
+
     def allows_origin(self, origin: str, host: str) -> bool:
         """Check whether a request comes from one of this server's own pages."""
         origin = origin.lower()
-        if self._public is not None and origin == str(self._public):
+        if self.is_public(origin):
             return True
         with suppress(ValueError):
             # A page that was loaded without TLS must not act for the public address.

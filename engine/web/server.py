@@ -155,6 +155,7 @@ class PageServer:
                     now_ms=self._clock.unix_ms(),
                     host=request.headers.get("Host", ""),
                     cookies=request.cookies,
+                    directory=request.path.rpartition("/")[0],
                     is_stream=request.method == "GET"
                     and request.headers.get("Accept") == "text/event-stream",
                 )

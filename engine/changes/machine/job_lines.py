@@ -5,7 +5,7 @@ from fnmatch import fnmatchcase
 
 from engine.changes.machine.subjects import JOB_FILES, USER_CRONTABS
 from engine.changes.machine.system_files import SYSTEM_FILES
-from engine.core.secret_forms import MASK
+from engine.core.redaction import MASK
 
 _OPERATORS = frozenset({"&&", "||", "|", ";"})
 _WORD = re.compile(r"""(?:"(?:\\.|[^"\\])*+"?|'[^']*+'?|\\.?|[^\s"'\\])++""")

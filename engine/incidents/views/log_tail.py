@@ -8,11 +8,10 @@ from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from engine.core.random_keys import replace_random_words
-from engine.core.secret_forms import MASK
+from engine.core.redaction import MASK, redact
+from engine.core.redaction.randomness import replace_random_words
 from engine.stream.queries import LogEntry, LogPage, LogQuery
 from engine.telemetry.log_fields import KEY_MATERIAL, source_of, with_fields
-from engine.telemetry.redaction import redact
 
 MAX_LINES = 300
 """Number of lines that are kept for each service, and the largest page."""

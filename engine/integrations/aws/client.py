@@ -5,7 +5,7 @@ import threading
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from engine.core.secret_forms import MASK
+from engine.core.redaction import MASK, redact_example
 from engine.host import clock
 from engine.host.readings import is_real, reading
 from engine.integrations.aws.budget import BudgetedCalls, Share
@@ -14,7 +14,6 @@ from engine.integrations.aws.model import Key
 from engine.integrations.aws.operations import FIXES, READS, Call, Json, Region, call_identity
 from engine.integrations.aws.reader import UNEXPECTED, CallFailure, Reader, last_part
 from engine.platforms.parse_errors import PARSE_ERRORS
-from engine.telemetry.log_redaction import redact_example
 
 MAX_MESSAGE_CHARS = 160
 _PREFIX = re.compile(r"^(An error occurred .*? operation( \(.*?\))?|Error loading SSO Token): ")

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import structlog
 
-from engine.core.random_keys import without_generated_ids
+from engine.core.redaction.randomness import without_generated_ids
 from engine.integrations.aws.binding import AwsResource
 from engine.integrations.aws.model import STORES, Kind
 from engine.integrations.aws.poller import poller_of

@@ -3,10 +3,11 @@
 from collections.abc import Iterable, Iterator
 
 from engine.core.installation import COMMAND
+from engine.core.redaction import redact_export
+from engine.core.redaction.prose import edit_quotations, without_free_text
 from engine.notify.ask_subprocess import AskOutput, AskStatement
 from engine.notify.channels.slack import MAX_TEXT, escape
 from engine.notify.message import to_plain_line
-from engine.telemetry.redaction import redact_export
 
 MAX_STATEMENT_CHARACTERS = 600
 """Maximum length of one statement."""
@@ -98,4 +99,6 @@ def _text(text: str, **style: bool) -> Element:
 
 
 def _safe(text: str) -> str:
-    return to_plain_line(redact_export(text), MAX_STATEMENT_CHARACTERS)
+    return to_plain_line(
+        edit_quotations(redact_export(text), without_free_text), MAX_STATEMENT_CHARACTERS
+    )

@@ -19,7 +19,7 @@ from engine.checks.model import CheckFinding, CollectorStatus, FindingSeverity
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
-from engine.core.net.url_passwords import mask_url_passwords
+from engine.core.redaction import redact_output
 from engine.remediation.resources.bindings import LocalBinding, on_this_machine
 from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
 from engine.telemetry.adapters.prometheus_discovered import LATE_SAMPLES, LiveReading
@@ -100,7 +100,7 @@ class ExporterCollector(Collector):
         history: ExporterHistory | None = None,
     ) -> None:
         """Leave out what is read directly: the state of the ``managed`` services, and ``own_hosts``."""
-        self.name = f"exporters at {mask_url_passwords(server.url)} {server.tenant}".strip()
+        self.name = f"exporters at {redact_output(server.url)} {server.tenant}".strip()
         self.checks = ()
         self.interval_s = self.deep_interval_s = server.step_s
         self._server, self._managed, self._own_hosts = server, managed, own_hosts

@@ -9,9 +9,9 @@ from engine.checks.model import CheckReport
 from engine.config.loader import EngineSettings
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.core.net.url_passwords import mask_url_passwords
 from engine.core.paths import DataPaths
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.core.redaction import redact_output
 from engine.server.delivery.check_socket import run_checks_now
 from engine.server.diagnostics.diagnostic_socket import query_actuator
 from engine.stream.queries import (
@@ -169,6 +169,6 @@ class LiveDiagnostics:
                     raise Malformed(await prometheus_api.refusal_reason(response))
                 body = await prometheus_api.read_limited_body(response, MAX_PROMQL_BYTES)
         except (aiohttp.ClientError, OSError, Malformed) as error:
-            reason = mask_url_passwords(str(error))[:300] or "no response in time"
+            reason = redact_output(str(error))[:300] or "no response in time"
             raise QueryFailed(f"the query to Prometheus failed: {reason}") from None
         return await asyncio.to_thread(describe_response, body, start_s, step_s)

@@ -12,8 +12,8 @@ import structlog
 
 from engine.checks.synthetic.expectation import BodyExpectation, check_key
 from engine.core.clock import Clock
-from engine.core.net.url_passwords import mask_url_passwords
 from engine.core.process import cpu_wait
+from engine.core.redaction import redact_output
 from engine.host.effects import RequestTest
 from engine.host.local import HOST
 from engine.telemetry.adapters.health_probe import (
@@ -177,7 +177,7 @@ class HealthChecker:
             log.warning(
                 "health_never_well",
                 service=service,
-                url=mask_url_passwords(url),
+                url=redact_output(url),
                 answer=str(said.answer),
             )
         if not MIN_ERROR_STATUS <= said.status < MIN_SERVER_ERROR_STATUS:

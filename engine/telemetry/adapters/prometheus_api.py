@@ -21,7 +21,7 @@ from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.core.io.bounded_json import JsonLimitExceeded, gc_paused
 from engine.core.net.token import read_token
-from engine.core.net.url_passwords import mask_url_passwords
+from engine.core.redaction import redact_output
 from engine.host.effects import RequestTest
 from engine.host.local import HOST
 from engine.telemetry.adapters.intake import Intake
@@ -203,7 +203,7 @@ class PrometheusQueries:
             batch = await asyncio.to_thread(read, body, query, self._names)
         except (aiohttp.ClientError, TimeoutError, OSError, Malformed) as error:
             self.failures += 1
-            self.last_failure = mask_url_passwords(str(error))[:200] or type(error).__name__
+            self.last_failure = redact_output(str(error))[:200] or type(error).__name__
             self._sources[query].fail(f"{query.promql}: {self.last_failure}")
             return
         if not batch.records and not batch.rejected:
@@ -231,7 +231,7 @@ class PrometheusConnection:
         Raises:
             Malformed: The server is unreachable or has rejected the request.
         """
-        url, shown = f"{self._url}/api/v1/{path}", mask_url_passwords(self._url)
+        url, shown = f"{self._url}/api/v1/{path}", redact_output(self._url)
         # The label endpoints support only GET.
         asked = (
             self._session.get(url, params=data, allow_redirects=False)
@@ -277,7 +277,7 @@ def headers_of(server: PrometheusConfig) -> dict[str, str]:
     if server.token_file:
         if urlsplit(server.url).username is not None:
             raise Malformed(
-                f"[[prometheus]]: {mask_url_passwords(server.url)} has both a login in its URL and "
+                f"[[prometheus]]: {redact_output(server.url)} has both a login in its URL and "
                 "a token_file. Remove one of them."
             )
         token = read_token(Path(server.token_file), is_ours=False)

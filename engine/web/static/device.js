@@ -23,8 +23,13 @@
   };
 
   // Several instances can share one origin under different paths, and each has its own key.
-  const CURRENT = new URL(".", location.href).pathname;
+  const HERE = new URL(".", location.href).pathname;
+  const CURRENT = HERE.replace(/~[\da-f]{32}\/$/, "");
   const PENDING = `${CURRENT} pending`; // A key that was offered, until its first sign-in.
+
+  // The cookie of a session is sent only below the session's secret path. Unlike a cookie, this
+  // storage belongs to one port.
+  const home = () => localStorage.getItem(CURRENT) ?? HERE;
 
   const signing = () => import("./signing.js");
   const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -83,7 +88,7 @@
   async function call(route, body) {
     const post = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
     const options = { ...(body ? post : {}), signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) };
-    const response = await fetch(route, options).catch(() => ({ status: 0, json: async () => null }));
+    const response = await fetch(home() + route, options).catch(() => ({ status: 0, json: async () => null }));
     const fields = await response.json().catch(() => null);
     if (response.ok && fields) return fields;
     const fallback = response.status
@@ -106,7 +111,7 @@
       const { challenge } = await call("device");
       const signature = await (await signing()).signLogin(device, location.origin, challenge);
       try {
-        await call("device", { name: device.name, challenge, signature });
+        localStorage.setItem(CURRENT, (await call("device", { name: device.name, challenge, signature })).home);
       } catch (error) {
         if (error.status !== 401) throw error;
         refusal = error;
@@ -121,15 +126,17 @@
     return null;
   }
 
-  // Give an enrolled device its buttons on any page, such as the one behind a notification's link.
+  // Give the browser its session on any page, such as the one behind a notification's link.
   async function signInIfNeeded() {
-    if (!(await load(CURRENT)) && !(await load(PENDING))) return;
-    if ((await call("device")).is_signed_in) return;
-    await signIn();
-    if (!(await call("device")).is_signed_in) {
-      throw new Error("This browser did not keep the session. Allow cookies for this site.");
+    if (document.querySelector("form[action=logout]")) localStorage.setItem(CURRENT, HERE);
+    const hasKey = window.isSecureContext && ((await load(CURRENT)) || (await load(PENDING)));
+    if (hasKey && !(await call("device")).is_signed_in) {
+      await signIn();
+      if (!(await call("device")).is_signed_in) {
+        throw new Error("This browser did not keep the session. Allow cookies for this site.");
+      }
     }
-    location.reload();
+    if (home() !== HERE) location.replace(home() + location.href.slice((location.origin + HERE).length));
   }
 
   // --- Enrolment --------------------------------------------------------------------------------
@@ -208,7 +215,7 @@
     show(
       element("p", `The device ${device.name} is enrolled.`, "lead"),
       element("p", "A link in a notification now opens the incident with its buttons."),
-      row(button("Open the overview", "primary", () => location.replace("./"))),
+      row(button("Open the overview", "primary", () => location.replace(home()))),
     );
   }
 
@@ -300,7 +307,7 @@
     const show = (...children) => document.getElementById("enrolment").replaceChildren(...children);
     addEventListener("hashchange", () => location.reload());
     enrol(show).catch((error) => show(element("p", error.message, "banner broken")));
-  } else if (page && page !== "login" && window.isSecureContext) {
+  } else if (page && page !== "login") {
     signInIfNeeded().catch((error) => report(error.message, "failed"));
   }
 })();

@@ -2,9 +2,8 @@
 
 import pytest
 
-from engine.core.secret_forms import MASK
+from engine.core.redaction import MASK, redact_example
 from engine.server.account_inspection import service_names
-from engine.telemetry.log_redaction import redact_example
 
 
 @pytest.mark.parametrize(

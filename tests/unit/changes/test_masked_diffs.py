@@ -229,8 +229,8 @@ def test_a_changed_secret_and_the_host_beside_it_are_shown() -> None:
 
     assert shown.split("\n")[2:] == [
         "@@ -1,1 +1,1 @@",
-        "-DATABASE_URL=postgres://app:<secret>@db1/shop",
-        "+DATABASE_URL=postgres://app:<secret>@db2/shop",
+        "-DATABASE_URL=postgres://<secret>@db1/<secret>",
+        "+DATABASE_URL=postgres://<secret>@db2/<secret>",
     ]
 
 
@@ -262,3 +262,29 @@ def test_private_is_shown_only_as_the_keyword_of_a_mode() -> None:
         assert f"+{line}" in diff("", line)
     for line in ("password: private", "mode: private123", "mode: private hunter2"):
         assert "<secret>" in diff("", line)
+
+
+@pytest.mark.parametrize(
+    ("value", "shown"),
+    [
+        ("https://chat.example.test:8443/hooks/orchid", "https://chat.example.test:8443/<secret>"),
+        ("https://chat.example.test?room=orchid", "https://chat.example.test?<secret>"),
+        (
+            "amqp://orchid@mq/orchid,amqp://mq2/orchid",
+            "amqp://<secret>@mq/<secret>,amqp://mq2/<secret>",
+        ),
+        ("jdbc:mysql://db:3306/orchid", "jdbc:mysql://db:3306/<secret>"),
+        ("ntfy://orchid", "ntfy://<secret>"),
+        ("redis://cache:6379/0", "redis://cache:6379/0"),
+        ("sqlite:////srv/shop/shop.db", "sqlite:////srv/shop/shop.db"),
+    ],
+)
+def test_a_url_in_a_variable_shows_only_where_it_leads(value: str, shown: str) -> None:
+    assert f"+TARGET_URL={shown}" in diff("", f"TARGET_URL={value}", VARIABLES).split("\n")
+
+
+@pytest.mark.parametrize(
+    "line", ["done: https://a.test/in/{}", "ExecStopPost=curl https://a.test/{}"]
+)
+def test_a_url_in_a_file_loses_a_path_that_may_be_a_token(line: str) -> None:
+    assert "orchid" not in diff("", line.format("orchid"), TEXT)

@@ -44,7 +44,7 @@ async def visiting(directory: Path, session: Session) -> AsyncGenerator[Visit]:
     server.app.accepts_session = lambda _: True  # There is no ledger in which to enrol a device.
     async with running_engine(paths) as engine, serving(server) as url:
         opened = server.app.open_session(WebRequest("POST", "", now_ms=clock.unix_ms()), session)
-        headers = {"Cookie": opened["Set-Cookie"].partition(";")[0], "Origin": url.rstrip("/")}
+        headers = {"Cookie": opened[1]["Set-Cookie"].partition(";")[0], "Origin": url.rstrip("/")}
         async with aiohttp.ClientSession(headers=headers) as browser:
             yield Visit(engine, url, browser)
 

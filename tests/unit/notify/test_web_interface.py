@@ -15,6 +15,7 @@ from typing import Any
 import aiohttp
 import pytest
 from msgspec.structs import replace
+from yarl import URL
 
 from engine.cli import CommandError
 from engine.cli import web as web_command
@@ -63,13 +64,18 @@ async def sign_in(browser: aiohttp.ClientSession, url: str, token: str) -> int:
         return response.status
 
 
+def home(browser: aiohttp.ClientSession, url: str) -> str:
+    (cookie,) = browser.cookie_jar
+    return url + cookie["path"][1:]
+
+
 @asynccontextmanager
 async def signed_in(
     directory: Path,
 ) -> AsyncGenerator[tuple[ExampleEngine, str, aiohttp.ClientSession]]:
     async with web_interface(directory) as (engine, url), aiohttp.ClientSession() as browser:
         assert await sign_in(browser, url, login_token(engine.paths)) == 200
-        yield engine, url, browser
+        yield engine, home(browser, url), browser
 
 
 async def get(browser: aiohttp.ClientSession, url: str, **headers: str) -> tuple[int, str]:
@@ -158,8 +164,19 @@ async def test_other_sites_can_neither_read_nor_post_nor_frame(tmp_path: Path) -
         (cookie,) = browser.cookie_jar
         assert (cookie["httponly"], cookie["samesite"]) == (True, "Lax")
 
-        await browser.post(f"{url}logout", headers={"Origin": url.rstrip("/")})
+        await browser.post(f"{url}logout", headers={"Origin": url.partition("/~")[0]})
         assert (await get(browser, url, Cookie=f"{cookie.key}={cookie.value}"))[0] == 401
+
+
+async def test_another_application_on_the_host_does_not_get_the_cookie(tmp_path: Path) -> None:
+    async with signed_in(tmp_path) as (engine, url, browser):
+        other = URL(url).with_port(1)
+        for path in ("/", "/login", "/incident", "/~" + "0" * 32 + "/"):
+            assert not browser.cookie_jar.filter_cookies(other.with_path(path))
+        assert (await get(browser, url))[0] == 200
+
+        await sign_in(browser, url.partition("~")[0], login_token(engine.paths))
+        assert len({it["path"] for it in browser.cookie_jar}) == 2
 
 
 @pytest.mark.parametrize(
@@ -241,6 +258,7 @@ async def test_text_from_monitored_systems_stays_text(tmp_path: Path) -> None:
         assert engine.hub is not None
         engine.hub.publish(engine.state)
         await sign_in(browser, url, login_token(engine.paths))
+        url = home(browser, url)
         for path in ("", "incident?id=1", f"incident?id={bad}", f"service?name={bad}&filter={bad}"):
             page = Tags((await get(browser, url + path))[1])
             assert bad in page.text
@@ -268,6 +286,7 @@ async def test_the_first_page_of_a_large_fleet_is_small(tmp_path: Path) -> None:
         assert engine.hub is not None
         engine.hub.publish(engine.state)
         await sign_in(browser, url, login_token(engine.paths))
+        url = home(browser, url)
         files = [(await get(browser, url + it))[1] for it in ("", "app.js", "device.js")]
 
     assert "worker-197" in files[0]
@@ -302,6 +321,7 @@ async def test_a_missing_engine_is_not_good_news(tmp_path: Path) -> None:
     async with web_interface(tmp_path) as (engine, url), aiohttp.ClientSession() as browser:
         await engine.stop()
         await sign_in(browser, url, login_token(engine.paths))
+        url = home(browser, url)
         for path in PAGES:
             shown = Tags((await get(browser, url + path))[1]).text
             assert "The engine is unreachable" in shown
@@ -334,6 +354,7 @@ async def test_the_readers_of_a_link_leave_live_updates_for_signed_in_browsers(
         ):
             assert (first.status, second.status) == (200, 503)
             await sign_in(browser, url, login_token(it.paths))
+            url = home(browser, url)
             async with browser.get(url + link, headers=STREAM) as own:
                 assert own.status == 200
 
@@ -400,7 +421,7 @@ async def test_the_command_prints_a_link_and_the_port_is_kept(
                 async with aiohttp.ClientSession(cookie_jar=jar) as browser:
                     assert await sign_in(browser, url, token) == 200
                     web_command.run(Namespace(**{**vars(args), "sign_out_all": True}))
-                    assert (await get(browser, url))[0] == 401
+                    assert (await get(browser, home(browser, url)))[0] == 401
     assert len(ports) == 1
 
 

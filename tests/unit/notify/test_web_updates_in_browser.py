@@ -27,7 +27,7 @@ expect.set_options(timeout=TIMEOUT_MS)
 async def signed_in_phone(browser: Browser, engine: ExampleEngine, url: str) -> Page:
     page = await new_phone(browser)
     await page.goto(f"{url}login?token={login_token(engine.paths)}")
-    await page.wait_for_url(url)
+    await page.wait_for_url(f"{url}~*/")
     return page
 
 

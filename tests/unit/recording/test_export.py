@@ -24,7 +24,7 @@ from lab.replay.player import replay
 from main import main
 
 STORED = Path(__file__).parents[3] / "assets" / "incidents" / "kill-payments"
-LINE = "login of ann@example.com from 93.184.216.34 via 10.0.0.7 failed: password=Hunter2-Hunter2"
+LINE = "login of ann@example.com from 93.184.216.34 via 10.0.0.7 failed at /s?q=rose: password=Hunter2-Hunter2"
 
 
 @pytest.fixture
@@ -62,8 +62,10 @@ def test_an_export_is_private_redacted_and_can_be_replayed(journaled, tmp_path, 
     out = tmp_path / "incident.json.xz"
     assert export(journaled, out) == 0
     text = lzma.decompress(out.read_bytes()).decode()
-    assert not [it for it in ("ann@", "93.184.216.34", "Hunter2", "secret.py") if it in text]
-    assert "from 198.18.0.1 via 10.0.0.7" in text
+    assert not [
+        it for it in ("ann@", "93.184.216.34", "Hunter2", "secret.py", "rose") if it in text
+    ]
+    assert "from <ip> via <ip>" in text
     assert out.stat().st_mode & 0o077 == 0
     assert "as 1 of 5 agents saw it" in capsys.readouterr().out
     assert main(["lab", "replay", str(out)]) == 0
@@ -121,7 +123,7 @@ def test_the_arguments_of_commands_and_mapped_addresses_are_removed(exported):
         restart=("/bin/restart",),
         roll_back=("/bin/deploy", "{release}"),
     )
-    assert found.release.startswith("::ffff:198.18.")
+    assert found.release.startswith("::ffff:11.0.")
 
 
 def test_a_plan_with_a_users_command_survives_the_redaction(exported):
@@ -153,7 +155,7 @@ def test_ssm_parameters_and_the_login_in_an_access_log_are_removed(exported):
     line = '10.0.0.7 - Hunter2 [28/Dec/2026] "GET /"'
     found = redacted(replace(exported, resources={"payments": binding}, release=line))
     assert found.resources["payments"] == replace(binding, parameters={})
-    assert found.release == line.replace("Hunter2", "<removed>")
+    assert found.release == line.replace("Hunter2", "<value>")
 
 
 def test_an_edited_plan_is_noticed(exported):
@@ -190,4 +192,4 @@ def test_a_report_fails_until_its_declared_answer_is_given_or_accepted(journaled
     ],
 )
 def test_a_login_of_php_fpm_is_removed_but_the_name_of_an_exception_is_not(exported, line):
-    assert redacted(replace(exported, release=line)).release == line.replace("Hunter2", "<removed>")
+    assert redacted(replace(exported, release=line)).release == line.replace("Hunter2", "<value>")

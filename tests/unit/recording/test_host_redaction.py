@@ -13,9 +13,9 @@ from engine.recording.host_redaction import HostRedactor
 SECRET = "Tr0ub4dor-and-3"
 
 
-def redacted(*values, path="/srv/file"):
+def redacted(*values, path="/srv/file", conclusions=()):
     answers = [StoredAnswer("", "file.bytes", [path], 0, to_json(it)) for it in values]
-    found = HostRedactor().recording(HostRecording(Instant(0, 0), answers)).answers
+    found = HostRedactor(conclusions).recording(HostRecording(Instant(0, 0), answers)).answers
     return [from_json(it.value, {}) for it in found]
 
 
@@ -25,7 +25,7 @@ def redacted(*values, path="/srv/file"):
         "HOST=db\0DB_PASSWORD={}\0PORT=5432\0",
         "app\0--password\0{}\0--debug\0",
         "app\0--token={}\0--debug\0",
-        "DATABASE_URL=postgres://shop:{}@db:5432/shop\n",
+        "DATABASE_URL=postgres://{}@db:5432/\n",
         "define( 'DB_PASSWORD', '{}' );\ndefine( 'DB_HOST', 'db' );\n",
         "DATABASES = {{'default': {{\n    'PASSWORD': '{}',\n    'HOST': 'db',\n}}}}\n",
         "mysqldump\0-p{}\0shop\0",
@@ -44,7 +44,6 @@ def redacted(*values, path="/srv/file"):
         "location / {{ fastcgi_param DB_PASSWORD {0}; fastcgi_param API_TOKEN {0}; root /a; }}\n",
         'if ($http_x_deploy_token = "{}") {{\n',
         'secure_link_md5 "{}";\n',
-        '10.0.0.1 - - [01/Jan/2027:10:00:00 +0000] "GET /?_user=a&_pass={0}&code={0} HTTP/1.1" 200\n',
         "beam.smp\0-setcookie\0{}\0-noshell\0",
         '{{"env": [{{"name": "DB_PASSWORD", "value": "{}"}}, {{"name": "HOST", "value": "db"}}]}}',
         "2027-01-01 10:00:00 INFO connecting with password={} to db\n",
@@ -129,7 +128,7 @@ def test_visitors_stay_distinct_but_lose_their_addresses():
     found, _ = redacted(log, "proxy_pass http://1.1.1.1;", path="/etc/site.conf")
 
     clients = [it.split()[0] for it in found.splitlines()]
-    assert clients == ["11.0.0.1", "11.0.0.2", "11.0.0.1", "10.0.0.7", "1.1.1.1"]
+    assert clients == ["11.0.0.1", "11.0.0.2", "11.0.0.1", "10.251.0.3", "1.1.1.1"]
 
 
 def test_mail_addresses_and_the_values_in_statements_are_masked():
@@ -183,3 +182,87 @@ def test_a_compressed_page_is_masked_and_stays_valid():
 
     assert gzip.decompress(page) == b"<p>Write to user@example.org</p>"
     assert b"Write to" in page
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        "SENDER={}\0PORT=8000\0",
+        "BILLING=shop:{}\0",
+        "PING_URL=https://status.example.test/ping/{}\0",
+        "NOTIFY=tgram://{}/4711\0",
+        "NOTIFY=gotify://user@{}\0",
+        '{{"Config": {{"Env": ["SENDER={0}"], "Labels": {{"deploy.hook": "{0}"}}}}}}',
+        '{{"Config": {{"Cmd": ["agent", "--join", "{}"]}}}}',
+        "Environment=SENDER={} PORT=8000\n",
+        "proxy_set_header X-Edge {};\n",
+        "SetEnv SENDER {}\n",
+        "if ($arg_preview != {}) {{ return 403; }}\n",
+        "*/5 * * * * root curl -fsS https://status.example.test/{}\n",
+        "hooks:\n  done: https://chat.example.test/in/{}\n",
+    ],
+)
+@pytest.mark.parametrize("key", ["w7qe2zk9", "0c1f5e7a9b3d4f6081a2c3e4d5b6a798", "Autumn2031x"])
+@pytest.mark.parametrize("reading", ["file.bytes", "docker.get"])
+def test_a_value_that_is_not_known_to_be_harmless_is_masked(template, key, reading):
+    text = template.format(key)
+    value = text if reading == "file.bytes" or text[0] == "{" else {"output": text}
+    answers = [StoredAnswer("", reading, ["/srv/file"], 0, to_json(value))]
+
+    assert key not in str(HostRedactor().recording(HostRecording(Instant(0, 0), answers)))
+
+
+def test_a_passphrase_of_plain_words_is_masked_but_not_the_options_of_a_server():
+    options = "SERVER_ARGS=--bind 0.0.0.0:8000 --workers 3\0QUEUE=redis://cache:6379/2\0"
+
+    assert redacted(f"VAULT=purple otter\0{options}") == [f"VAULT=<secret> <secret>\0{options}"]
+
+
+@pytest.mark.parametrize(
+    ("line", "private"),
+    [
+        ("ERROR declined 5555555555554444 GB82WEST12345698765432", "5555555555554444"),
+        ("ERROR declined 5555555555554444 GB82WEST12345698765432", "GB82WEST"),
+        ('{"level": "error", "card": 5555555555554444}', "5555555555554444"),
+        ('{"level": "error", "last_name": "Orchid"}', "Orchid"),
+        ("ERROR headers Cookie: cart=orchid; theme=dark", "orchid"),
+        ('10.0.0.1 - orchid [01/Jan/2027:10:00:00 +0000] "GET / HTTP/1.1" 200 5', "orchid"),
+        ('10.0.0.1 - - [01/Jan/2027:10:00:00 +0000] "GET /?q=orchid HTTP/1.1" 200 5', "orchid"),
+        (
+            '::1 - - [01/Jan/2027:10:00:00 +0000] "GET / HTTP/1.1" 200 5 "http://a/?orchid"',
+            "orchid",
+        ),
+    ],
+)
+@pytest.mark.parametrize("reading", ["log.part", "test.plugin", "test.program"])
+def test_a_log_is_masked_as_on_the_screen(line, private, reading):
+    stored = json.dumps({"MESSAGE": line}) if reading == "test.program" else line
+    answers = [StoredAnswer("", reading, [["/bin/program"]], 0, stored)]
+
+    assert private not in str(HostRedactor().recording(HostRecording(Instant(0, 0), answers)))
+
+
+def test_a_masked_request_keeps_its_other_fields():
+    line = '::1 - - [01/Jan/2027:10:00:00 +0000] "GET /a?body={} HTTP/1.1" 502 5 "-" "curl" 0.2\n'
+
+    assert redacted(line.format("x"), path="/var/log/a.log") == [line.format("<value>")]
+
+
+@pytest.mark.parametrize("name", ["auth", "token", "keys", "license"])
+@pytest.mark.parametrize(
+    "template",
+    [
+        '{{"Labels": {{"proxy.http.routers.{0}.rule": "Host(`{0}.example.test`)"}}}}',
+        "server_name {0}.example.test www.example.test;\n",
+        "{0}.example.test {{\n  reverse_proxy {0}:9000\n}}\n",
+        "services:\n  {0}:\n    image: shop:1\n",
+        "location /{0} {{\n  auth_request /{0};\n}}\n",
+        "AUTH_URL=http://{0}:9000\0",
+    ],
+)
+def test_a_site_whose_name_suggests_a_secret_stays(template, name):
+    text, secret = template.format(name), f"{name} = sunshine"
+
+    found = redacted(text, secret, conclusions=[f"site {name}.example.test: up"])
+
+    assert found == [text, f"{name} = <secret>"]

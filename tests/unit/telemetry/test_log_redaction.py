@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from engine.telemetry.log_redaction import redact_example
+from engine.core.redaction import redact_example
 
 # In each line, the part that must be removed is between « and ».
 PRIVATE = r"""
@@ -128,6 +128,8 @@ pull failed for shop:1.2@sha256:abc
 upstream http://sessions:8080/: 502 Bad Gateway
 Get "http://auth:8080/health": EOF
 dial tcp token:443: i/o timeout
+PROCS CRITICAL: 0 processes with args 'mailer'
+#<PG::ConnectionBad: could not translate host name>
 """.strip().splitlines()
 
 

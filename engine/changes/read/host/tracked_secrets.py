@@ -11,7 +11,7 @@ from engine.changes.host import references
 from engine.changes.masking import secrets_in
 from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.host.git import LISTING_TIMEOUT_S
-from engine.core.secret_names import is_secret_file
+from engine.core.redaction.names import is_secret_file
 from engine.core.types import ChangeKind
 
 MAX_FILES = 64

@@ -11,7 +11,7 @@ from engine.checks.host.lasting import LastingFindings
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.synthetic import certificates, probes
 from engine.checks.synthetic.certificates import DAY_MS, Certificate, ServedChain, TlsEndpoint
-from engine.core.net.url_passwords import mask_url_passwords
+from engine.core.redaction import redact_output
 from engine.telemetry.promql import labels
 from engine.telemetry.promql.answers import Labels, Sample
 from engine.telemetry.promql.exporters.base import (
@@ -100,7 +100,7 @@ class ProbeChecks(ExporterChecks):
     ) -> CheckFinding:
         service, status = self._service(target, reading.labels), reading.values.get("status", 0)
         is_outage = history.has_succeeded and (service or self.fleet.entries)
-        shown = mask_url_passwords(target)
+        shown = redact_output(target)
         return CheckFinding(
             check=probes.FAILED.id,
             severity=FindingSeverity.CRITICAL if is_outage else FindingSeverity.WARNING,

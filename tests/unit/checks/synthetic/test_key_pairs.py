@@ -102,9 +102,7 @@ def test_an_inspection_leads_with_both_files_and_records_no_key(traefik, tmp_pat
     )
     assert (cause.id, cause.explains) == (KEY_MISMATCH.id, SITES[:1])
     assert "PRIVATE KEY" not in repr(host.recording)
-    with observing(
-        replay := ReplayingHost(HostRedactor().recording(host.recording), HostRedactor().subject)
-    ):
+    with observing(replay := ReplayingHost(HostRedactor().recording(host.recording))):
         result = CertificateCollector([], None, is_site_tls=False).collect(context)
     assert (result.findings, replay.gaps) == ((found,), [])
 

@@ -4,9 +4,10 @@ import re
 from itertools import pairwise
 from string import hexdigits
 
-from engine.core.secret_forms import MASK
+from engine.core.redaction.names import MASK
 
 MIN_RANDOM_LENGTH = 20
+MIN_ROUTE_KEY_CHARS = 16
 MIN_HEX_KEY_LENGTH = 32
 MIN_WORD_SHARE = 0.6
 """Minimum share of word letters in an identifier. Random base64 has about a quarter."""
@@ -39,6 +40,35 @@ _GENERATED_NAME = re.compile(
     r"|(?P<construct>[A-Za-z][A-Za-z\d-]{7,200})[\dA-F]{8})(?![\w+=-])"
 )
 """The name that CloudFormation or the CDK gives a resource: words, a hash and a random suffix."""
+_PUBLIC = re.compile(
+    # A digest, a public key, a signature or a signed message in base64
+    r"\W?(?:sha\d+[-:]|SHA256:)\S+|[A-Za-z\d+/]{43}=|[A-Za-z\d+/]{86,}=*"
+    # The signed link to an incident's page, and documents that runbooks refer to
+    r"|\W?https?://\S+\.[\da-f]{32}\W*"
+    r"|\W?https://(?:[\w-]+\.)*(?:notion\.(?:so|site)|docs\.google\.com|console\.aws\.amazon\.com)/\S*"
+)
+_FILE_ROOTS = "var|etc|srv|opt|usr|home|root|tmp|run|mnt|media|proc|sys|dev|nix|snap|lib|data|backups?|private|www|nfs|aws"
+_ROUTE_START = re.compile(
+    rf"(?:https?|wss?)://[^/]*|^\W?(?:[\w-]+\.)+\w+(?::\d+)?(?=/)|^[\w-]+:\d+(?=/)"
+    rf"|^(?:\w+=)?[^\w/.~]*(?:~\W{{0,2}}\^)?(?=/(?!(?:{_FILE_ROOTS})/))"
+)
+_BEFORE_FILE = re.compile(
+    r"(?:\b(?:setfacl|chmod|chgrp|chown)(?: -\w+)* [\w:,+=.@-]+"
+    r"|\b(?:namei|ls|du|df|mkdir|tail)(?: -[\w=-]+(?: \d+)?)+|\bgit -C|\becho 'a\+) '?\Z"
+)
+"""The start of a printed command whose next word is a file, and no route."""
+_LOGICAL_ID = re.compile(
+    r"(?=[A-Za-z\d]{0,8}[g-z])[A-Za-z][A-Za-z\d]{0,240}[A-Za-z]\d{0,2}[\dA-F]{8}"
+)
+"""A logical id of the AWS CDK, which ends with a hash."""
+_SEGMENT = re.compile(rf"[\w+-]{{{MIN_ROUTE_KEY_CHARS},}}")
+_BEFORE_ID = re.compile(
+    r"(?:/(?:commits?|tree|blobs?|compare|releases?|containers?|volumes|overlay2|pods|traces?"
+    r"|incidents?|changes?)/|[a-z]\d{0,2}:(?:v?[\d.]+\.)?|sha256[:/]|\.\.|@)\Z"
+)
+_ASSET = re.compile(r"\.(?:js|css|map|png|jpe?g|svg|webp|woff2?|log|scope|sock|gz)\b")
+_HEX_KEY = re.compile(r"(?i)[\da-f]{24}|[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}")
+_RUN = re.compile(rf"[A-Za-z\d]{{{MIN_ROUTE_KEY_CHARS},}}")
 
 
 def without_generated_ids(text: str) -> str:
@@ -87,11 +117,11 @@ def _without_random(match: re.Match[str]) -> str:
     if is_mixed_case_noise(text) or (is_mixed and _is_unlike_a_name(_HEX_PART.sub("", text))):
         return MASK
     return re.sub(
-        r"[^/]+", lambda it: MASK if is_mixed_case_noise(it[0]) else _without_keys(it[0]), text
+        r"[^/]+", lambda it: MASK if is_mixed_case_noise(it[0]) else _without_hashes(it[0]), text
     )
 
 
-def _without_keys(text: str) -> str:
+def _without_hashes(text: str) -> str:
     return re.sub(r"[A-Za-z0-9]+", lambda it: MASK if _is_key(it[0]) else it[0], text)
 
 
@@ -130,3 +160,33 @@ def is_mixed_case_noise(text: str, min_length: int = MIN_RANDOM_LENGTH) -> bool:
     if len(re.findall(r"[a-z][A-Z\d]|\d[A-Za-z]|[A-Z]\d", text)) < 4:
         return False
     return sum(map(len, _WORD.findall(text))) < MIN_WORD_SHARE * sum(map(str.isalpha, text))
+
+
+def without_keys(match: re.Match[str]) -> str:
+    """Mask the random parts of a word. Outside a route, those in one case are ids and generated names."""
+    word = match[0]
+    start = match.start()
+    is_file = word[0] == "/" and _BEFORE_FILE.search(match.string, max(0, start - 96), start)
+    if is_file or _PUBLIC.fullmatch(word):
+        return word
+    route = _ROUTE_START.search(word) if "/" in word else None
+
+    def masked(it: re.Match[str]) -> str:
+        segment = without_generated_ids(it[0])
+        runs = (run for run in _RUN.findall(segment) if not _LOGICAL_ID.fullmatch(run))
+        is_key = any(map(is_mixed_case_noise, runs))
+        if route and not is_key and it.start() >= route.end():
+            is_id = _BEFORE_ID.search(word, max(0, it.start() - 16), it.start())
+            is_key = not (is_id or _ASSET.match(word, it.end())) and _is_route_key(segment)
+        return MASK if is_key else it[0]
+
+    return _SEGMENT.sub(masked, word)
+
+
+def _is_route_key(segment: str) -> bool:
+    """Check whether a segment may be all that protects its route, as with a webhook."""
+    is_scattered = any(
+        len(re.findall(r"\d+", it)) >= 2 or is_mixed_case_noise(it, MIN_ROUTE_KEY_CHARS)
+        for it in _RUN.findall(segment)
+    )
+    return is_scattered or bool(_HEX_KEY.search(segment)) or is_mixed_case_noise(segment)

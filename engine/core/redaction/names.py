@@ -2,9 +2,16 @@
 
 import re
 
+MASK = "<secret>"
+MIN_SECRET_CHARS = 6
 MAX_UNKNOWN_WORD = 8
 """A longer word is masked if the variable's name does not show what it is."""
 MIN_RANDOM_LENGTH = 10
+
+
+def _word_set(words: str) -> frozenset[str]:
+    return frozenset(words.split())
+
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 _SECRET_PART = re.compile(
@@ -25,103 +32,17 @@ _DIRECTIVES = re.compile(
     r"|\w+_cache_key|keys_zone|loadcredential|private_?(?:tmp|devices|network|users)|(?:old)?pwd_dir"
 )
 """Names of servers' settings that contain a secret word but hold no secret."""
-_QUANTITY_WORDS = frozenset(
-    [
-        "ttl",
-        "timeout",
-        "size",
-        "length",
-        "len",
-        "max",
-        "min",
-        "limit",
-        "count",
-        "age",
-        "lifetime",
-        "expiry",
-        "expire",
-        "expires",
-        "expiration",
-        "seconds",
-        "minutes",
-        "hours",
-        "days",
-        "ms",
-        "interval",
-        "rounds",
-        "port",
-        "retries",
-    ]
+_QUANTITY_WORDS = _word_set(
+    "ttl timeout size length len max min limit count age lifetime expiry expire expires "
+    "expiration seconds minutes hours days ms interval rounds port retries"
 )
 _LOCATION_WORDS = frozenset(["file", "path", "dir", "directory", "key"])
-_HARMLESS_WORDS = _QUANTITY_WORDS | frozenset(
-    [
-        "host",
-        "hosts",
-        "hostname",
-        "addr",
-        "address",
-        "bind",
-        "listen",
-        "url",
-        "uri",
-        "endpoint",
-        "server",
-        "upstream",
-        "backend",
-        "domain",
-        "origin",
-        "origins",
-        "workers",
-        "threads",
-        "concurrency",
-        "level",
-        "mode",
-        "env",
-        "environment",
-        "name",
-        "database",
-        "db",
-        "schema",
-        "user",
-        "username",
-        "version",
-        "release",
-        "revision",
-        "tag",
-        "image",
-        "region",
-        "zone",
-        "tz",
-        "timezone",
-        "lang",
-        "locale",
-        "lc",
-        "path",
-        "dir",
-        "directory",
-        "file",
-        "home",
-        "root",
-        "module",
-        "class",
-        "driver",
-        "engine",
-        "adapter",
-        "format",
-        "queue",
-        "bucket",
-        "prefix",
-        "feature",
-        "flag",
-        "enabled",
-        "debug",
-        "opts",
-        "options",
-        "shell",
-        "term",
-        "type",
-    ]
+_HARMLESS_WORDS = _QUANTITY_WORDS | _word_set(
+    "host hosts hostname addr address bind listen url uri endpoint server upstream backend domain "
+    "origin origins workers threads concurrency level mode env environment name database db "
+    "schema user username version release revision tag image region zone tz timezone lang locale "
+    "lc path dir directory file home root module class driver engine adapter format queue bucket "
+    "prefix feature flag enabled debug opts options shell term type"
 )
 _HARMLESS_PREFIXES = _QUANTITY_WORDS | {"feature", "flag", "lc"}
 _BUILD_WORDS = frozenset(
@@ -165,6 +86,8 @@ _READABLE = re.compile(r"[A-Z]?(?=[a-z]{0,3}[aeiouy])[a-z]{4,}")
 
 def is_secret_name(name: str) -> bool:
     """Check whether ``name``, such as ``DB_PASSWORD`` or ``apiKey``, usually holds a secret."""
+    if "." in name:  # A proxy's label contains the name that a user gave to a router or a service.
+        name = re.sub(r"\.(?:routers|services|middlewares)\.[\w-]+(?=\.)", "", name)
     lower = name.lower()
     if not SECRET_HINT.search(lower) or _DIRECTIVES.fullmatch(lower):
         return False

@@ -1,0 +1,200 @@
+"""Reduces a logged error to what is known to be harmless, for text that leaves the machine. No I/O.
+
+Runtimes, libraries and servers write their errors in a small vocabulary. A clause in that vocabulary
+stays, with its values masked. Any other clause is an application's own text, which may be about a person.
+"""
+
+import re
+from collections.abc import Callable
+from functools import cache, lru_cache
+from importlib.resources import files
+
+from engine.core.redaction.rules import VALUE
+
+TEXT = "<text>"
+MIN_KNOWN_WORDS = 3
+"""A clause needs this many known words for each unknown one."""
+MAX_LINE_CHARS = 2_000
+
+_ENDING = re.compile(r"(?:ie[sd]|e?s|(?:(?<=([b-t]))\1)?(?:ed|ing)|ly|n?'t|'s)$")
+_SOURCE = r"\.(?:py|rb|erb|[cm]?[jt]sx?|php|go|java|kt|scala|rs|cs|exs?|erl|pl|lua|cc?|cpp|h|sh|sql|html?)\b"
+_SYSTEM_FILE = rf"{_SOURCE}|\.(?:conf|cfg|cnf|ini|env|ya?ml|toml|so|sock|pid|lock|log|key|crt|pem|db|sqlite3?|service)\b"
+_TYPE = (
+    r"(?:\w+(?:\.|::|\\))*(?:[A-Z]\w*)?(?:Error|Exception|Throwable|Fault|Timeout|Warning|Exit)\w*"
+)
+_HARMLESS = re.compile(
+    rf"<[a-z*]+>|\W+|{_TYPE}|[A-Z]\w*(?:(?:::|\\)\w+)+|(?:\w+\.){(2,)}[A-Z]\w*"
+    # The codes of errors, and the names of variables
+    r"|E(?:ACCES|PERM|PIPE|XIST|EXIST|INVAL|IO|ROFS|[MN]FILE|AGAIN|BUSY|ISDIR|DQUOT|PROTO|TIMEDOUT|(?:NO|CONN|ADDR|HOST|NET)[A-Z]+)"
+    r"|[A-Z\d]+(?:_[A-Z\d]+)+|(?:AH|ORA-|MY-|P|TS|CS|E)\d{3,6}|HY\d{3}|\d\d[A-Z]\d\d|x509|utf-?8\w*"
+    # Small numbers, quantities, versions, times, the addresses of servers, and calls
+    r"|-?\d{1,3}(?:\.\d{1,3}){0,3}|\d+(?:\.\d+)?(?:[kKMG]i?B?|[mnµ]?s|%)|0x[\da-f]{1,12}|\d\d:\d\d:[\d.,]+Z?|i/o|I/O|HTTP/[\d.]+"
+    r"|(?:[\w.-]*[a-z.][\w.-]*|\[?[\da-f:]*:[\da-f]*\]?):\d{1,5}|[\w.$:>\\*-]+\(\)|(?:[a-z\d-]+\.){2,}[a-z]\w+"
+)
+_TOKEN = re.compile(
+    r"""(?P<quote>(?<![\w])(?:\\?"[^"\n]*"|'[^'\n]*'(?!\w)|`[^'`\n]*['`]|\u2018[^\u2019\n]*\u2019))"""
+    r"|<[a-z*]+>|\[[\da-f:]+\]:\d+|[/$.]*\w(?:[\w/$\\@%+~#'.-]|::?(?=[\w/])|->|<(?:secret|value)>)*(?<![.'])(?:\(\))?"
+)
+_HEAD = re.compile(
+    r"(?:\[?\d{4}[-/]\d\d[-/]\d\d[ T][\d:.,+Z]+)?(?:(?:\w+\.)*(?:[A-Z][a-z\d]+){2,}(?=: ))?"
+)
+"""The time of a line, and a class whose name does not end in "Error"."""
+_NUMBERS = re.compile(r"(?<![\w:.])\d+(?:[ /-]\d+){2,}(?![\w:.])")
+"""A date or a phone number."""
+_CLAUSE_END = re.compile(r"[:;.!?|\]](?:\s|$)|\s[-(\[]|[(\[]$|\)")
+_NAMES_OBJECT = re.compile(
+    r"(?i)(?:\b(?:table|column|relation|constraint|index|schema|database|role|sequence|function|method|class|module"
+    r"|package|attribute|property|variable|constant|directive|parameter|argument|option|setting|filter|template|type"
+    r"|command|extension|library|queue|image|container|unit|bean|placeholder|upstream|host|identifier)s?(?: named?)?"
+    r"|import(?: name)?|ENOTFOUND|EAI_AGAIN|lookup|resolve|server (?:at|on)|connect(?:ing|ion)? to|reading|invoke"
+    r"|(?:NameError: name|ReferenceError:|TypeError:|AttributeError:|UnknownHostException:)"
+    r"|(?-i:password authentication failed for user|Access denied for user|@))[:= (]*$"
+)
+"""The words before the name of something in a program, a database or a network."""
+_NAME = re.compile(r"(?!.*://)[A-Za-z_$@][\w$./:\\@%-]{0,120}(?:\(\))?|[\d.]{7,15}|\W{1,3}")
+_BEFORE_NUMBER = re.compile(
+    r"(?i)(?:\b(?:port|line|pid|process|errno|error|code|size of|limit of)[ =:]+|[(\[])$"
+)
+_AFTER_NUMBER = re.compile(r" ?(?:bytes|milliseconds|ms|seconds|[kKMG]i?B)\b")
+_FRAME = re.compile(
+    rf'File "[^"]+", line \d+(?:, in [\w<>.]+)?|at (?:async |new )?[\w$.<>/`\[\]]+ ?\([\w./@:-]+:\d+\)'
+    rf"|\S+{_SOURCE}:\d+:in [`'][\w .#:<>?!()]+'|(?:[\w/-]+\.)+[\w()*.]+\((?:0x\w+|[{{}}, .?])*\)"
+)
+_PLACE = re.compile(rf'([\w./@-]+{_SOURCE})(?:", line |:| on line |\()(\d+)')
+_LIBRARY = re.compile(
+    r"-packages/|/lib/python|node_modules/|/gems/|/vendor/|/go/(?:src|pkg)/|\bat (?:java|jdk|sun|org)\."
+)
+
+_QUOTATION = re.compile(
+    # What a person wrote for responders, the name of a change or an alert, and the result of an own check
+    r"(?P<own>(?:\b(?:alert|alarm|undo|reject|under|look for|commits?:|changed:|[Nn]otes?:|noted:?|by the agents\):)"
+    r"|\bThe check \S+ (?:passes|warns|is critical):) “[^“”]*”(?:(?:,| and) “[^“”]*”)*)"
+    # A cut may have removed either quotation mark.
+    r"|(?<=“)(?:[^“”]|“[^“”]*”)+|(?<=…)[^“”]+(?=”)"
+)
+
+
+def edit_quotations(text: str, edit: Callable[[str], str]) -> str:
+    """Apply ``edit`` to all that one of the product's sentences quotes from a log or a program."""
+    if "“" not in text and "”" not in text:
+        return text
+    return _QUOTATION.sub(lambda found: found["own"] or edit(found[0]), text)
+
+
+@cache
+def _vocabulary() -> frozenset[str]:
+    lines = (files(__package__) / "error_words.txt").read_text(encoding="utf-8").splitlines()
+    return frozenset(word for line in lines if line[0] != "#" for word in line.split())
+
+
+def is_technical(text: str) -> bool:
+    """Check whether a word, or each part of one such as ``max_clients``, is in the vocabulary of errors."""
+    for part in re.findall(r"[A-Z]+(?![a-z])|[^\W\d_][a-z']*|\d{4,}", text):
+        word = part.lower()
+        stem = _ENDING.sub("", word)
+        forms = (word, stem, f"{stem}e", f"{stem}y", stem + stem[-1:]) if stem != word else (word,)
+        if _vocabulary().isdisjoint(forms):
+            return False
+    return True
+
+
+@lru_cache(maxsize=512)
+def without_free_text(line: str) -> str:
+    """Return a line of a log with its types, places and technical errors, but without values and other text."""
+    if _FRAME.fullmatch(line := line[:MAX_LINE_CHARS]):
+        return line
+    head = _HEAD.match(line)
+    assert head is not None
+    line = head[0] + _NUMBERS.sub(VALUE, line[head.end() :])
+    pieces, clause, end = list[str](), list[tuple[str, re.Match[str]]](), head.end()
+    for token in _TOKEN.finditer(line, end):
+        gap, end = line[end : token.start()], token.end()
+        if clause and _CLAUSE_END.search(gap):
+            pieces.append(_clause(clause))
+            clause = []
+        clause.append((gap, token))
+    shown = "".join((head[0], *pieces, _clause(clause), line[end:]))
+    return re.sub(rf"{TEXT}(?:[\s:;,.-]+{TEXT})+", TEXT, shown)
+
+
+def place_in(trace: list[str]) -> str:
+    """Return the innermost place in the application's own code, such as ``app.py:12``, or ""."""
+    frames = trace[::-1] if any(it.startswith('File "') for it in trace) else trace
+    own = (it for it in frames if not _LIBRARY.search(it))
+    found = next(filter(None, map(_PLACE.search, (*own, *frames))), None)
+    return f"{found[1]}:{found[2]}" if found else ""
+
+
+def _clause(tokens: list[tuple[str, re.Match[str]]]) -> str:
+    """Return the tokens with their values masked, or only their types and places if they are free text."""
+    shown = [_token(token) for _, token in tokens]
+    words = [it for it, (_, token) in zip(shown, tokens, strict=True) if token[0][0].isalpha()]
+    unknown = words.count(VALUE)
+    has_name = any(
+        it == VALUE and token[0].istitle() and token[0].isalpha()
+        for it, (_, token) in zip(shown, tokens, strict=True)
+    )
+    if not has_name and len(words) - unknown >= MIN_KNOWN_WORDS * unknown:
+        return "".join(gap + it for it, (gap, _) in zip(shown, tokens, strict=True))
+    kept = tokens[0][0]
+    for it in shown:
+        piece = (
+            it
+            if re.fullmatch(rf"{_TYPE}|ERROR|FATAL|CRITICAL", it) or _PLACE.fullmatch(it)
+            else TEXT
+        )
+        kept += f" {piece}" if kept != tokens[0][0] else piece
+    return kept
+
+
+def _token(token: re.Match[str]) -> str:
+    text, before = token[0], token.string[max(0, token.start() - 48) : token.start()]
+    if token["quote"]:
+        start = 1 + (text[0] == "\\")
+        inner = text[start:-start]
+        if re.search(
+            r"\b(?:err(?:or)?|msg|message|reason|stderr)\W{1,3}$|(?:Error\(|\(\d+, )$", before
+        ):
+            return text[:start] + without_free_text(inner) + text[-start:]
+        is_type = token.string.startswith((" object", " and '"), token.end())
+        is_word = inner.istitle() and inner.isalpha() and not is_type and "lass" not in before
+        is_name = (
+            (is_type or _NAMES_OBJECT.search(before)) and _NAME.fullmatch(inner) and not is_word
+        )
+        is_kept = (
+            is_name
+            or _HARMLESS.fullmatch(inner)
+            or (re.fullmatch(r"[a-z]+", inner) and is_technical(inner))
+        )
+        return text[:start] + (inner if is_kept else _location(inner)) + text[-start:]
+    if _HARMLESS.fullmatch(text) or (_NAMES_OBJECT.search(before) and _is_identifier(token)):
+        return text
+    if text.isdigit():
+        is_kept = _BEFORE_NUMBER.search(before) and len(text) < 6
+        return text if is_kept or _AFTER_NUMBER.match(token.string, token.end()) else VALUE
+    if re.fullmatch(r"(?:[a-z]+/[a-z]+|[\w'.#:-]+)(?:\(\))?", text) and is_technical(text):
+        return text
+    return _location(text)
+
+
+def _is_identifier(token: re.Match[str]) -> bool:
+    """Check for a name without quotes: one that is no plain word, or that ends the statement about it."""
+    rest = token.string[token.end() :]
+    is_last = re.match(r"$|[:,)]| (?:on|is|does|not|in|for)\b", rest) and not token[0].istitle()
+    return bool(_NAME.fullmatch(token[0]) and (is_last or not token[0].isalpha()))
+
+
+def _location(text: str) -> str:
+    """Return a source file, or the harmless parts of a path or a URL. Anything else is a value."""
+    found = re.fullmatch(
+        r"([a-z+]+://[^/\s]*|unix:|\.{0,2}(?=/)|(?=[\w.-]+/))((?:[\w.<>-]*)/[^?\n]*)?(\?.*)?", text
+    )
+    is_system_file = re.fullmatch(rf"[\w./@:+-]+(?:{_SYSTEM_FILE})(?::\d+)*(?::in)?", text)
+    if is_system_file or found is None:
+        return text if is_system_file else VALUE
+    # Users choose the names of documents and the ends of routes, and operators those of the top directories.
+    parts = (found[2] or "").split("/")
+    top = re.match(r"/(?:etc|run|usr|dev)/.*|/(?:var/\w+|opt|srv|mnt|data)/[^/]*|", text)
+    kept = top[0].count("/") + 1 if top and top[0] else 0
+    shown = (it if at < kept or is_technical(it) else VALUE for at, it in enumerate(parts))
+    return found[1] + "/".join(shown)
