@@ -22,6 +22,7 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
+from engine.symptoms.forecasts import has_leak_finding, has_postponed_leak
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -53,7 +54,21 @@ def exhausted_actions(
     failed = Counter(
         (action.service, tag_of(action)) for attempt in former for action in _not_done(attempt)
     )
+    # A restart that has postponed a leak until now can postpone it again.
+    done -= {
+        (action.service, tag_of(action))
+        for attempt in former
+        for action, _ in _done(attempt)
+        if isinstance(action, RestartService) and _leaks_again(action.service, window)
+    }
     return frozenset(done | {it for it, times in failed.items() if times >= MAX_TRIES})
+
+
+def _leaks_again(service: ServiceName, window: SlidingWindow) -> bool:
+    """Check whether the newest findings show that a postponed leak has become urgent again."""
+    now_ms = max((it.seen_ms for it in window.checks.uncleared(0)), default=0)
+    is_postponed = has_postponed_leak(window, (service,), now_ms)
+    return is_postponed and has_leak_finding(window, service, now_ms)
 
 
 def rejected_actions(

@@ -488,7 +488,9 @@ class AgentPlanner:
         if not self._council.law.catalogue.allows(AttributeReported):
             return None
         value: tuple[str, ...] = ()
-        if self._endings.evidence.is_missing(incident, now.unix_ms):
+        if not has_ended and self._endings.is_postponed(incident, now.unix_ms):
+            value = (RecoveryStatus.POSTPONED.value,)
+        elif self._endings.evidence.is_missing(incident, now.unix_ms):
             if has_ended:
                 value = (RecoveryStatus.UNVERIFIED.value,)
             elif self._endings.awaits_only_requests(incident, since_ms, now.unix_ms):
@@ -583,6 +585,7 @@ class AgentPlanner:
             lag_ms += TRAFFIC_CLEARS_MS
         if incident.status is IncidentStatus.ACTED:
             lag_ms += self._endings.waited_for_requests_ms(incident, entered_ms, now.unix_ms)
+            lag_ms += self._endings.postponed_for_ms(incident, entered_ms)
         lag_ms += self._window.source_delay_ms(causes_of(incident))
         lag_ms += guarded.extra_wait_ms(attempt, self._council.manifest)
         patience = self._council.rules.patience
@@ -610,6 +613,8 @@ class AgentPlanner:
             may_wait = step is IncidentStep.PLAN and not needs_operator
             is_early = may_wait and waited_ms < after_ms + TRAFFIC_CLEARS_MS
             if is_early and self._endings.is_recovering(incident, entered_ms, now.unix_ms):
+                continue
+            if may_wait and self._endings.is_postponed(incident, now.unix_ms):
                 continue
             if step is IncidentStep.PLAN and self._may_be_repaired(incident, waited_ms, now):
                 continue

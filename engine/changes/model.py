@@ -1,5 +1,7 @@
 """The types of the change log. None of them contains a secret. No I/O."""
 
+from enum import StrEnum
+
 import msgspec
 
 from engine.changes.machine.permissions import PathAccess, PermissionChange
@@ -149,22 +151,37 @@ class RouteReadings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     """The periods with requests since the deployment's own restart, oldest first."""
 
 
-class MemoryTrend(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The memory of a service's largest replica while the service was in one state."""
+class Resource(StrEnum):
+    """What a service can leak."""
 
-    peak_kib: int = 0
+    MEMORY = "memory"
+    """In KiB, of the largest replica."""
+    FILES = "files"
+    """Open files and sockets, of the largest replica."""
+    TASKS = "tasks"
+    """Processes and threads, of the largest replica."""
+
+
+class UsageTrend(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A service's use of one ``Resource`` while the service was in one state."""
+
+    peak: int = msgspec.field(default=0, name="peak_kib")
     span_ms: int = 0
-    """How long the memory was measured."""
-    growth_kib: int = 0
+    """How long the usage was measured."""
+    growth: int = msgspec.field(default=0, name="growth_kib")
     """The largest steady growth within the life of one process."""
     growth_ms: int = 0
     """How long that growth lasted."""
     is_growing: bool = False
 
     @property
-    def kib_per_min(self) -> int:
+    def per_min(self) -> int:
         """The rate of the steady growth."""
-        return self.growth_kib * 60_000 // max(1, self.growth_ms)
+        return round(self.per_ms * 60_000)
+
+    @property
+    def per_ms(self) -> float:
+        return self.growth / max(1, self.growth_ms)
 
 
 class ChangeReadings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -196,8 +213,15 @@ class ChangeReadings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     """How long the service has had no process, or 0 if it has one."""
     was_down: bool = False
     """Whether the service was down or kept restarting before the deployment."""
-    memory_before: MemoryTrend = MemoryTrend()
-    memory_after: MemoryTrend = MemoryTrend()
+    memory_before: UsageTrend = UsageTrend()
+    memory_after: UsageTrend = UsageTrend()
+    handles: dict[Resource, tuple[UsageTrend, UsageTrend]] = {}
+    """The trends of the other resources before and after the deployment."""
+
+    @property
+    def usage(self) -> dict[Resource, tuple[UsageTrend, UsageTrend]]:
+        """The trends of all resources before and after the deployment."""
+        return {Resource.MEMORY: (self.memory_before, self.memory_after), **self.handles}
 
     @property
     def changes(self) -> tuple[Digest, ...]:

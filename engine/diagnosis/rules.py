@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing
 from engine.changes.verdicts.ids import Reason
+from engine.changes.verdicts.leaks import LEAK_REASONS
 from engine.checks.sites.catalogue import (
     DEFINITION_CHECKS,
     DENIED_PATH,
@@ -32,7 +33,12 @@ from engine.diagnosis.model import FINDING_MECHANISMS, Candidate, Mechanism, Str
 from engine.diagnosis.revision import BUSY_WORKERS, SURE_PERMILLE
 from engine.diagnosis.timing import LEAD_MS, SETTLE_MS
 from engine.symptoms.call_graph import with_dependencies
-from engine.symptoms.change_suspects import DNS_CHECK, HOST_MEMORY_CHECK, MEMORY_CHECKS
+from engine.symptoms.change_suspects import (
+    DNS_CHECK,
+    HOST_MEMORY_CHECK,
+    MEMORY_CHECKS,
+    short_resource,
+)
 from engine.telemetry.check_results import TrackedFinding
 
 
@@ -98,8 +104,10 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
         or finding.onset_ms < change.onset_ms
     ):
         return False
+    resource = short_resource(finding)
     return (
         finding.check.id in MEMORY_CHECKS
+        or (resource is not None and deployment.judgement.reason is LEAK_REASONS[resource])
         or finding.check.id in (DENIED_PATH.id, MISSING_PATH.id, SECURITY_DENIAL.id)
         or (
             finding.check.id in (SATURATION.id, WORKER_BLOCKED.id)
@@ -267,7 +275,7 @@ OUT, WEAKER = Effect.RULES_OUT, Effect.WEAKENS
 RULES = (
     Rule("follows-process", FINDING, OUT, PROCESS, _follows_process,
          "a process that is down leads to this finding"),
-    Rule("follows-change", FINDING + WARNING, OUT, CHANGE, _follows_change,
+    Rule("follows-change", FINDING + WARNING + THREAT, OUT, CHANGE, _follows_change,
          "a suspected change leads to this finding"),
     Rule("follows-finding", FINDING, OUT, FINDING, _follows_cause,
          "another finding leads to this one"),

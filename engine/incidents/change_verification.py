@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from engine.changes.verdicts.ids import Reason
+from engine.changes.verdicts.ids import Reason, has_worked
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeKind, ChangeVerdict
@@ -127,7 +127,7 @@ def deployment_before(changes: Iterable[ShownChange], started_ms: int) -> list[S
     A change that was already healthy by then may belong to an earlier deployment, so it never passes.
     """
     found = newest_deployment(it for it in changes if it.live_ms >= started_ms - RECENT_MS)
-    is_old = all(it.verdict == ChangeVerdict.HEALTHY and it.judged_ms < started_ms for it in found)
+    is_old = all(has_worked(it.verdict, it.reason) and it.judged_ms < started_ms for it in found)
     return [] if is_old else found
 
 

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 
 import msgspec
 
-from engine.core.types import ChangeVerdict
+from engine.changes.verdicts.ids import has_worked
 from engine.notify.engine_status import (
     EscalationAlarm,
     Failure,
@@ -128,7 +128,7 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
             it.id
             for it in ((*found.blamed, *found.others) if found is not None else ())
             if it.live_ms >= trouble.since_ms - SUSPECT_CHANGE_MS
-            and it.verdict != ChangeVerdict.HEALTHY
+            and not has_worked(it.verdict, it.reason)
             and not (it.is_undo or it.reverted_ms or it.id in self.suspected)
         ]
         self.suspected = [*self.suspected, *new][-MAX_CAUSES:]

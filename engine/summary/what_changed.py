@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from engine.changes.machine.subjects import HOST
 from engine.changes.verdicts.blame import blamed_changes
+from engine.changes.verdicts.ids import has_worked
 from engine.checks.integration_checks import checks_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.instances import label_of
@@ -16,7 +17,6 @@ from engine.core.integrations import Role
 from engine.core.types import (
     AssessmentVerdict,
     ChangeKind,
-    ChangeVerdict,
     CitationKind,
     FaultKind,
     RevertChange,
@@ -236,7 +236,7 @@ def _last_deployment(
     deployment = [
         it
         for it in own
-        if newest_ms - it.live_ms <= SAME_DEPLOYMENT_MS and it.verdict != ChangeVerdict.HEALTHY
+        if newest_ms - it.live_ms <= SAME_DEPLOYMENT_MS and not has_worked(it.verdict, it.reason)
     ]
     return sorted(deployment, key=lambda it: it.kind != ChangeKind.RELEASE)
 

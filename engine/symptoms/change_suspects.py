@@ -5,8 +5,10 @@
 
 from collections.abc import Collection, Iterator
 
-from engine.changes.model import Change
+from engine.changes.model import Change, Resource
 from engine.changes.verdicts.blame import SETTINGS_KINDS, Standing, Suspicion
+from engine.checks.host.leaks import LEAK
+from engine.checks.host.tables import PROCESS_FILES, SERVICE_TASKS
 from engine.consensus.cluster.instances import siblings_of
 from engine.core.types import (
     Anomaly,
@@ -17,6 +19,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
 SAME_RELEASE_MS = 120_000
@@ -30,6 +33,14 @@ CODE_KINDS = frozenset(
 DNS_CHECK = "dns.lookup"
 MEMORY_CHECKS = frozenset({"memory.limit", "memory.oom_kill"})
 HOST_MEMORY_CHECK = "memory.host"
+_SHORTAGES = {PROCESS_FILES.id: Resource.FILES, SERVICE_TASKS.id: Resource.TASKS}
+
+
+def short_resource(finding: TrackedFinding) -> Resource | None:
+    """Return the resource of which ``finding`` shows that its service is, or will be, short."""
+    if finding.check.id == LEAK.id:
+        return Resource.FILES if finding.recorded.object.name == "files" else Resource.MEMORY
+    return _SHORTAGES.get(finding.check.id)
 
 
 def suspected(window: SlidingWindow, services: Collection[str] | None = None) -> list[Suspicion]:

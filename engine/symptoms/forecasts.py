@@ -1,9 +1,12 @@
 """Forecasts of the resources that will soon reach their limit. No I/O."""
 
+from collections.abc import Collection
+
 import msgspec
 
 from engine.checks.host.forecast import MINUTE_MS, URGENT_SHARE
 from engine.checks.host.leaks import LEAK
+from engine.checks.host.postponed import POSTPONED
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecast
 from engine.core.types import (
     Anomaly,
@@ -44,6 +47,14 @@ def forecasts(window: SlidingWindow, now_ms: int) -> tuple[LimitForecast, ...]:
 def has_leak_finding(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether a direct check predicts that a leak in ``service`` will soon reach a limit."""
     return any(it.leaking_service == service for it in window.checks.critical(now_ms))
+
+
+def has_postponed_leak(window: SlidingWindow, services: Collection[str], now_ms: int) -> bool:
+    """Check whether one of ``services`` was restarted during a leak that is not known to have ended."""
+    return any(
+        it.check.id == POSTPONED.id and it.service in services
+        for it in window.checks.uncleared(now_ms)
+    )
 
 
 def without_other_forecasts(

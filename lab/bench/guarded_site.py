@@ -4,7 +4,7 @@ import random
 
 from msgspec.structs import replace
 
-from engine.changes.model import Change, ChangeReport, ServiceState
+from engine.changes.model import Change, ChangeReport, Resource, ServiceState
 from engine.changes.verdicts.meter import DeploymentMeter
 from engine.changes.verdicts.traffic import Statistics
 from engine.checks.collector import CheckContext, ServiceTarget
@@ -91,7 +91,7 @@ class GuardedSite:
         self._changes: list[Change] = []
         self._traffic = TrafficHistory()
         self._totals = RequestTotals(service=PROXY, upstream=WEB)
-        self._meter = DeploymentMeter(self._statistics, lambda _: 100_000)
+        self._meter = DeploymentMeter(self._statistics, lambda _: {Resource.MEMORY: 100_000})
 
     def instance(self, service: ServiceName) -> InstanceId:
         """Return the running process of ``service``."""

@@ -1,7 +1,7 @@
 """One agent's judgement of a change to a service in a cloud. No I/O."""
 
 from engine.changes.model import Change, ChangeReadings
-from engine.changes.verdicts.blame import Judgement, Standing
+from engine.changes.verdicts.blame import Judgement, Standing, settled_verdict
 from engine.changes.verdicts.delayed import POLL_MS, DelayedEvidence, judge_delayed
 from engine.changes.verdicts.ids import Reason
 from engine.checks.delayed_traffic import DelayedTraffic
@@ -26,7 +26,7 @@ class DelayedWatch:
         now_ms: int,
     ) -> tuple[Judgement, Standing]:
         """Return the current verdict, and whether the change explains a failure now."""
-        earlier, evidence = given.verdict if given else None, self._evidence(readings, now_ms)
+        earlier, evidence = settled_verdict(given), self._evidence(readings, now_ms)
         if earlier is ChangeVerdict.HEALTHY and not evidence.is_confirmed:
             return Judgement(), Standing.CLEARED
         found = judge_delayed(readings.started_ms, traffic, evidence, now_ms)

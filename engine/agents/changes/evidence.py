@@ -201,6 +201,7 @@ class EvidenceCollector:
             effects=around.effects,
             other_findings=around.other_findings,
             is_out_of_memory=around.is_out_of_memory,
+            running_out=around.running_out,
             has_other_cause=around.has_other_cause,
             is_overloaded=around.is_overloaded,
             failed_before=self._failed_before or is_unread,

@@ -8,10 +8,11 @@ from engine.agents.changes.delayed_watch import is_still_judged
 from engine.agents.changes.other_causes import survey
 from engine.agents.changes.watch import UNDECIDED, DeploymentWatch, leak_standing
 from engine.agents.stopwatch import Now
-from engine.changes.model import ChangeReadings, record_in_format
-from engine.changes.verdicts.blame import Judgement, Standing, Suspicion
+from engine.changes.model import ChangeReadings, Resource, record_in_format
+from engine.changes.verdicts.blame import Judgement, Standing, Suspicion, settled_verdict
 from engine.changes.verdicts.ids import Reason
-from engine.changes.verdicts.rules import UNDECIDED_AFTER_MS, judge_leak
+from engine.changes.verdicts.leaks import judge_leak
+from engine.changes.verdicts.rules import UNDECIDED_AFTER_MS
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.rollouts import pending_step
 from engine.consensus.state_machine.service_changes import needs_report
@@ -56,7 +57,13 @@ _HARMS_USERS = frozenset(
         Reason.FAILED_CHECKS,
     }
 )
-_PROVISIONAL = (Reason.NOT_LOADED, Reason.NO_READINGS, Reason.UNCLEAR, Reason.TOO_LITTLE_TRAFFIC)
+_PROVISIONAL = (
+    Reason.NOT_LOADED,
+    Reason.NO_READINGS,
+    Reason.UNCLEAR,
+    Reason.TOO_LITTLE_TRAFFIC,
+    Reason.POSSIBLE_LEAK,
+)
 """Reasons that a later one in this list, or any other reason, replaces."""
 
 
@@ -148,8 +155,9 @@ class ChangeJudge:
         records = {it: record for it in readings.changes if (record := self._record(it))}
         kinds = tuple(it.kind for it in records.values())
         if is_undo := any(map(_is_own, records.values())):
-            # An undo adds no code, and its baseline is the memory of the broken release.
-            readings = replace(readings, memory_after=replace(readings.memory_after, growth_kib=0))
+            # An undo adds no code, and its baseline is the usage of the broken release.
+            memory = replace(readings.memory_after, growth=0)
+            readings = replace(readings, memory_after=memory, handles={})
         earlier = self._window.changes.suspicions.get(readings.change)
         is_reverted = any(self._agreed[it].reverted_by for it in records if it in self._agreed)
         if earlier is not None and self._is_being_undone(readings.change):
@@ -241,10 +249,10 @@ class ChangeJudge:
         """Keep a deployment's verdict. It stays blamed while a later change has not ended its failure."""
         given = self._given(readings.change)
         self._watches.pop(readings.change, None)
-        is_leaking = judge_leak(readings, is_out_of_memory=True) is not None
+        is_leaking = judge_leak(readings, tuple(Resource)) is not None
         if is_leaking and self._is_live_release(readings.change, readings.service):
             around = survey(self._window, readings, kinds, now_ms)
-            if leak := judge_leak(readings, is_out_of_memory=around.is_out_of_memory):
+            if leak := judge_leak(readings, around.running_out):
                 return leak_standing(leak, around)
         if given is None:
             return Judgement(ChangeVerdict.INCONCLUSIVE, Reason.SUPERSEDED), Standing.CLEARED
@@ -354,6 +362,8 @@ class ChangeJudge:
 def _is_news(found: Judgement, given: ChangeJudged | None) -> bool:
     """Check whether a verdict should replace the ``given`` one. A wavering reason must not fill the ledger."""
     if given is None or given.verdict is not found.verdict:
+        return True
+    if settled_verdict(given) is not settled_verdict(found):
         return True
     order = [*_PROVISIONAL, found.reason]
     return given.reason in _PROVISIONAL and order.index(found.reason) > order.index(

@@ -6,17 +6,23 @@ from typing import NamedTuple
 from engine.agents.changes.container_starts import is_container_starting
 from engine.agents.changes.projects import services_of_other_projects, share_project
 from engine.agents.changes.siblings import fails_alike, serves_well, unchanged_siblings
-from engine.changes.model import ChangeReadings
+from engine.changes.model import ChangeReadings, Resource
 from engine.changes.verdicts.blame import SETTINGS_KINDS
 from engine.changes.verdicts.rules import START_MS
 from engine.checks.sites.catalogue import BROKEN_HEALTH_CHECK, DEFINITION_CHECKS, WRONG_ADDRESS
 from engine.checks.work import WORKER_BLOCKED
 from engine.consensus.cluster.instances import siblings_of
-from engine.core.types import ChangeKind, FaultKind, ServiceName, SignalKind
+from engine.core.types import ChangeKind, FaultKind, ServiceName, SignalId, SignalKind
 from engine.diagnosis.timing import LEAD_MS
 from engine.symptoms.call_graph import with_dependencies
-from engine.symptoms.change_suspects import DNS_CHECK, HOST_MEMORY_CHECK, MEMORY_CHECKS
+from engine.symptoms.change_suspects import (
+    DNS_CHECK,
+    HOST_MEMORY_CHECK,
+    MEMORY_CHECKS,
+    short_resource,
+)
 from engine.symptoms.exits import KILLED, OUT_OF_MEMORY, last_exit
+from engine.symptoms.forecasts import forecasts
 from engine.symptoms.logged_causes import HIGH_SEVERITY_LEVELS
 from engine.symptoms.orchestrator_findings import blocks_requests, current_findings
 from engine.symptoms.suppression import is_stopped
@@ -30,6 +36,7 @@ WALKED_ONSET_MS = 90_000
 SIMULTANEOUS_MS = 20_000
 """Deployments of neighbouring services that are this close together cannot be told apart by time."""
 _MEMORY_CAUSE = "memory-used-up"
+_USED_UP = {"files-used-up": Resource.FILES, "threads-used-up": Resource.TASKS}
 _ANY_CHANGE_CAUSES = frozenset(
     {"settings-refused", "permission-denied", _MEMORY_CAUSE, "workers-used-up"}
 )
@@ -54,7 +61,10 @@ class Surroundings(NamedTuple):
     """Whether something that passes, such as the start of a dependency, may explain failures."""
     is_overloaded: bool
     is_out_of_memory: bool
-    is_host_out_of_memory: bool
+    running_out: frozenset[Resource]
+    """The service's resources that have run out, or are forecast to."""
+    exhausted: frozenset[Resource]
+    """The resources whose shortage is urgent enough for an incident, including the host's memory."""
     effects: int
     other_findings: int
 
@@ -106,6 +116,11 @@ def survey(
             for it in window.outlook.standing(now_ms / 1_000)
         )
     )
+    shortages = dict(_shortages(window, service, own, logged, now_ms))
+    shortages |= {Resource.MEMORY: True} if is_out_of_memory else {}
+    exhausted = {resource for resource, is_urgent in shortages.items() if is_urgent}
+    if any(it.check.id == HOST_MEMORY_CHECK for it in findings):
+        exhausted.add(Resource.MEMORY)
     is_killed = last_exit(window, service) in KILLED and not is_out_of_memory
     fails = _fails(window, service, now_ms)
     return Surroundings(
@@ -130,7 +145,8 @@ def survey(
         is_overloaded=window.own_time.is_short(now_ms)
         or any(it.is_cause and it.check.fault in _SLOWING for it in findings),
         is_out_of_memory=is_out_of_memory,
-        is_host_out_of_memory=any(it.check.id == HOST_MEMORY_CHECK for it in findings),
+        running_out=frozenset(shortages),
+        exhausted=frozenset(exhausted),
         effects=sum(it.is_critical and (it.check.opens_incident or fails) for it in effects),
         other_findings=sum(
             it.is_critical and it.check.opens_incident and it.onset_ms >= readings.started_ms
@@ -138,6 +154,23 @@ def survey(
             if it not in effects and not it.is_traffic
         ),
     )
+
+
+def _shortages(
+    window: SlidingWindow,
+    service: ServiceName,
+    findings: Collection[TrackedFinding],
+    logged: Collection[str],
+    now_ms: int,
+) -> Iterator[tuple[Resource, bool]]:
+    """Yield each resource that ``service`` is short of, and whether that is urgent. Urgent ones come last."""
+    for finding in sorted(findings, key=lambda it: it.is_critical):
+        if resource := short_resource(finding):
+            yield resource, finding.is_critical
+    yield from ((resource, True) for cause, resource in _USED_UP.items() if cause in logged)
+    for it in forecasts(window, now_ms):
+        if it.signal == SignalId(service, SignalKind.FILES):
+            yield Resource.FILES, True
 
 
 def _dependencies(window: SlidingWindow, service: ServiceName) -> set[ServiceName]:

@@ -11,9 +11,10 @@ from engine.agents.changes.delayed_watch import DelayedWatch
 from engine.agents.changes.evidence import EvidenceCollector
 from engine.agents.changes.other_causes import Surroundings, survey
 from engine.changes.model import ChangeReadings
-from engine.changes.verdicts.blame import Judgement, Standing
+from engine.changes.verdicts.blame import Judgement, Standing, settled_verdict
 from engine.changes.verdicts.deployments import TRAFFIC_WATCH_MS
 from engine.changes.verdicts.ids import Reason
+from engine.changes.verdicts.leaks import LEAK_REASONS
 from engine.changes.verdicts.rules import AgentEvidence, judge
 from engine.core.types import ChangeJudged, ChangeKind, ChangeVerdict
 from engine.telemetry.sliding_window import SlidingWindow
@@ -74,12 +75,12 @@ class DeploymentWatch:
         found = judge(readings, replace(own, has_other_cause=has_other_cause), now_ms)
         if self._is_unproven(found, readings, own, given, now_ms):
             found = Judgement(ChangeVerdict.INCONCLUSIVE, Reason.NO_READINGS)
-        if found.reason is Reason.MEMORY_GROWTH:
+        if found.reason in LEAK_REASONS.values():
             self._last = leak_standing(found, around)
         elif found.verdict is ChangeVerdict.UNHEALTHY:
             self._last = self._if_unhealthy(found, given, now_ms - readings.settled_ms, now_ms)
-        elif given is not None and given.reason == Reason.MEMORY_GROWTH and readings.restarts:
-            self._last = UNDECIDED  # A restart frees the memory, but the leak remains.
+        elif given is not None and given.reason in LEAK_REASONS.values() and readings.restarts:
+            self._last = UNDECIDED  # A restart frees the resource, but the leak remains.
         else:
             self._last = self._if_not_unhealthy(found, given, around, now_ms)
         return self._last
@@ -104,7 +105,7 @@ class DeploymentWatch:
     def _if_unhealthy(
         self, found: Judgement, given: ChangeJudged | None, age_ms: int, now_ms: int
     ) -> tuple[Judgement, Standing]:
-        earlier = given.verdict if given is not None else None
+        earlier = settled_verdict(given)
         # The first requests for a route may come long after a deployment.
         if found.reason is Reason.ERRORS:
             is_in_time = earlier is not ChangeVerdict.HEALTHY or age_ms < TRAFFIC_WATCH_MS
@@ -122,8 +123,8 @@ class DeploymentWatch:
     def _if_not_unhealthy(
         self, found: Judgement, given: ChangeJudged | None, around: Surroundings, now_ms: int
     ) -> tuple[Judgement, Standing]:
-        earlier = given.verdict if given is not None else None
-        if found.verdict is ChangeVerdict.INCONCLUSIVE:
+        earlier = settled_verdict(given)
+        if settled_verdict(found) is ChangeVerdict.INCONCLUSIVE:
             is_retracted = (
                 found.reason is Reason.OTHER_CAUSE and now_ms - self._unhealthy_ms < RETRACTION_MS
             )
@@ -140,6 +141,6 @@ class DeploymentWatch:
 
 
 def leak_standing(leak: Judgement, around: Surroundings) -> tuple[Judgement, Standing]:
-    """Blame a leak only while memory runs out, because until then it explains no failure."""
-    has_run_out = around.is_out_of_memory or around.is_host_out_of_memory
+    """Blame a leak only while its resource runs out, because until then it explains no failure."""
+    has_run_out = any(LEAK_REASONS[it] is leak.reason for it in around.exhausted)
     return leak, Standing.BLAMED if has_run_out else Standing.CLEARED

@@ -21,6 +21,7 @@ from engine.consensus.state_machine import IncidentLifecycleState, IncidentState
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.core.types import Finding, IncidentKey, SignalId
 from engine.diagnosis.scope import causes_of, scope_of
+from engine.symptoms.forecasts import has_postponed_leak
 from engine.symptoms.logged_causes import LOG_DELAY_MS
 from engine.symptoms.recovery import (
     ALARM_PERMILLE,
@@ -78,9 +79,29 @@ class IncidentEndings:
         """When the data since each incident's fix last showed no failure."""
         self._awaited_ms: dict[IncidentKey, int] = {}
         """When each incident's fix last lacked nothing but a successful request."""
+        self._postponed_ms: dict[IncidentKey, int] = {}
+        """When nothing but a postponed leak last kept each incident open."""
 
     def has_ended(self, incident: IncidentLifecycleState, since_ms: int, now_ms: int) -> bool:
         """Check whether ``incident`` has ended, by the data after ``since_ms``. Call this at each step."""
+        if not self._have_symptoms_ended(incident, since_ms, now_ms):
+            return False
+        if has_postponed_leak(self._window, {incident.subject, *causes_of(incident)}, now_ms):
+            self._postponed_ms[incident.key] = now_ms
+            return False
+        return True
+
+    def is_postponed(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
+        """Check whether nothing fails now, but a restart has only postponed the failure."""
+        return now_ms - self._postponed_ms.get(incident.key, 0) < FLICKER_MS
+
+    def postponed_for_ms(self, incident: IncidentLifecycleState, acted_ms: int) -> int:
+        """Return for how long the fix at ``acted_ms`` has postponed the failure."""
+        return max(0, self._postponed_ms.get(incident.key, 0) - acted_ms)
+
+    def _have_symptoms_ended(
+        self, incident: IncidentLifecycleState, since_ms: int, now_ms: int
+    ) -> bool:
         may_end = not self.evidence.awaits_success(incident, now_ms)
         finding = incident_cause(self._council, incident).finding
         if finding is None or not self._has_cleared(finding, now_ms):
@@ -161,6 +182,7 @@ class IncidentEndings:
         self._cleared = {key: it for key, it in self._cleared.items() if key in keys}
         self._recoveries = {key: it for key, it in self._recoveries.items() if key in keys}
         self._awaited_ms = {key: it for key, it in self._awaited_ms.items() if key in keys}
+        self._postponed_ms = {key: it for key, it in self._postponed_ms.items() if key in keys}
         self._clean_ms = {key: it for key, it in self._clean_ms.items() if key in keys}
 
     def _has_other_fault(

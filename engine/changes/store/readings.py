@@ -1,17 +1,20 @@
-"""The meter of a running machine: it reads memory from ``/proc`` and keeps its readings on disk."""
+"""The meter of a running machine: it reads the services' resources from ``/proc`` and keeps its readings on disk."""
 
+from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 
 import msgspec
 import structlog
 
 from engine.changes.meter import MeterInputs
-from engine.changes.model import Change, ChangeReadings
+from engine.changes.model import Change, ChangeReadings, Resource
 from engine.changes.verdicts.deployments import ServiceMeter
 from engine.changes.verdicts.meter import DeploymentMeter
 from engine.changes.verdicts.rules import worsened_routes
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.host.read import proc
+from engine.checks.host.read.tables import count_open_files
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
@@ -33,7 +36,7 @@ class StoredMeter:
     def __init__(self, inputs: MeterInputs) -> None:
         """Load the saved readings. If they cannot be read, earlier changes are no longer measured."""
         self._path = inputs.state_dir / FILE_NAME
-        self._meter = DeploymentMeter(inputs.traffic, read_memory_kib, self._load())
+        self._meter = DeploymentMeter(inputs.traffic, read_usage, self._load())
         self._saved: tuple[int, list[tuple[bytes, ...]]] = (0, [])
         self._saved_failures: dict[bytes, set[str]] = {}
         """By change, the routes that the file shows as worse than before."""
@@ -70,12 +73,17 @@ class StoredMeter:
             return []
 
 
-def read_memory_kib(service: ServiceTarget) -> int:
-    """Return the anonymous and swapped memory of the service's largest replica, with its children."""
-    replicas = (tree_of(it, limit=proc.MAX_SERVICE_PROCESSES) for it in service.pids)
-    return max((sum(_memory_kib(pid) for pid, _ in it) for it in replicas), default=0)
-
-
-def _memory_kib(pid: int) -> int:
-    status = kernel.counters(f"{pid}/status")
-    return status.get("RssAnon", status.get("VmRSS", 0)) + status.get("VmSwap", 0)
+def read_usage(service: ServiceTarget) -> dict[Resource, int]:
+    """Return the use of each resource by the replica that uses most of it, with its children."""
+    found = Counter[Resource]()
+    for replica in service.pids:
+        used = Counter[Resource]()
+        for pid, _ in tree_of(replica, limit=proc.MAX_SERVICE_PROCESSES):
+            status = kernel.counters(f"{pid}/status")
+            anonymous_kib = status.get("RssAnon", status.get("VmRSS", 0))
+            used[Resource.MEMORY] += anonymous_kib + status.get("VmSwap", 0)
+            used[Resource.TASKS] += status.get("Threads", 0)
+            with suppress(OSError):  # The check of open files reports a missing permission.
+                used[Resource.FILES] += count_open_files(pid)
+        found |= used
+    return found

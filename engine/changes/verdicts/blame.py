@@ -6,8 +6,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.verdicts.ids import Reason
+from engine.changes.verdicts.ids import Reason, has_worked
 from engine.core.types import (
+    ChangeJudged,
     ChangeKind,
     ChangeVerdict,
     Citation,
@@ -49,6 +50,13 @@ class Judgement(NamedTuple):
     """Whether further readings may still show that the deployment is unhealthy."""
     is_excused: bool = False
     """Whether the service clearly fails, but for another reason."""
+
+
+def settled_verdict(judged: Judgement | ChangeJudged | None) -> ChangeVerdict | None:
+    """Return the verdict as it counts for blame, for which a change that has worked is healthy."""
+    if judged is None:
+        return None
+    return ChangeVerdict.HEALTHY if has_worked(judged.verdict, judged.reason) else judged.verdict
 
 
 class Standing(StrEnum):

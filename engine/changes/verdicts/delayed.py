@@ -1,7 +1,7 @@
 """The verdict on a change of a service whose metrics are minutes late. No I/O.
 
 Such metrics are too coarse to date a failure, so a change is unhealthy only if a walk has also
-ended at the changed part. It is healthy only on data from after its rollout.
+ended at the changed part. They have no durations, so no change is judged healthy.
 """
 
 from collections.abc import Sequence
@@ -87,7 +87,8 @@ def judge_delayed(
         requests and usual[1] and is_significantly_greater(failed, requests, *usual, ERRORS_MARGIN)
     )
     if requests >= MIN_REQUESTS and len(whole) > 1 and not is_worse:
-        return Judgement(ChangeVerdict.HEALTHY, Reason.NO_MORE_ERRORS, _figures(before, whole))
+        figures = _figures(before, whole)
+        return Judgement(ChangeVerdict.INCONCLUSIVE, Reason.LATENCY_NOT_MEASURED, figures)
     if now_ms < settled_ms + 2 * traffic.delay_ms:
         return Judgement()
     reason = Reason.TOO_LITTLE_TRAFFIC if traffic.counts_requests else Reason.NO_READINGS

@@ -1,12 +1,13 @@
 """Groups a service's changes into deployments, and measures the service around each. No I/O."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 
-from engine.changes.model import Change, ChangeReadings, MemoryTrend
+from engine.changes.model import Change, ChangeReadings, Resource, UsageTrend
+from engine.changes.verdicts.growth import UsageSeries
 from engine.changes.verdicts.ids import RESTARTS_BEFORE_MS
-from engine.changes.verdicts.memory import MemorySeries
+from engine.changes.verdicts.leaks import MIN_LEAK
 from engine.changes.verdicts.traffic import (
     WHOLE,
     RouteTraffic,
@@ -68,10 +69,10 @@ class Deployment(msgspec.Struct):
     """When the newest of the changes took effect."""
     settled_ms: int
     until_ms: int
-    memory_before: MemoryTrend
+    memory_before: UsageTrend
     restarts_before: int
     was_down: bool
-    memory: MemorySeries = msgspec.field(default_factory=MemorySeries)
+    memory: UsageSeries = msgspec.field(default_factory=UsageSeries)
     traffic: RouteTraffic = msgspec.field(default_factory=RouteTraffic)
     restarts: int = 0
     first_run_ms: int = 0
@@ -80,6 +81,9 @@ class Deployment(msgspec.Struct):
     """The readings that were last reported."""
     worked_before_restart: bool = False
     """Whether requests succeeded with the changes until a restart discarded their readings."""
+    handles: dict[Resource, UsageSeries] = {}
+    """The series of the resources other than memory."""
+    handles_before: dict[Resource, UsageTrend] = {}
 
     @property
     def has_release(self) -> bool:
@@ -99,7 +103,7 @@ class ServiceMeter(msgspec.Struct):
 
     service: str
     deployments: list[Deployment] = []
-    memory: MemorySeries = msgspec.field(default_factory=MemorySeries)
+    memory: UsageSeries = msgspec.field(default_factory=UsageSeries)
     """The memory before the first deployment."""
     processes: dict[int, int] = {}
     """When each current main process was first seen."""
@@ -112,6 +116,8 @@ class ServiceMeter(msgspec.Struct):
     sampled_ms: int = 0
     cursor: tuple[int, int] = (0, 0)
     """The start of the bin from which requests were last read, and the time of that reading."""
+    handles: dict[Resource, UsageSeries] = {}
+    """The other resources before the first deployment."""
     known: list[Digest] = []
     """The ids of the loaded changes that have been assigned or skipped."""
 
@@ -126,8 +132,9 @@ class ServiceMeter(msgspec.Struct):
             if newest is not None:
                 _note_exit(newest, first_ms, now_ms)
         if ended or has_started:
-            for series in self._memory_series():
-                series.restart()
+            for resource in Resource:
+                for series in self._live_series(resource):
+                    series.restart()
         is_own_start = newest is not None and has_started and not newest.restarts
         if (
             newest
@@ -153,15 +160,15 @@ class ServiceMeter(msgspec.Struct):
                 self._assign(change_id, change, now_ms)
         self.known = [change_id for change_id, _ in loaded]
 
-    def note_memory(self, read_kib: Callable[[], int], now_ms: int) -> None:
-        """Take a reading of the service's memory if one is due."""
+    def note_usage(self, read: Callable[[], Mapping[Resource, int]], now_ms: int) -> None:
+        """Take a reading of the service's resources if one is due."""
         if self.processes and (
             self._is_fresh(now_ms) or not 0 <= now_ms - self.sampled_ms < SLOW_INTERVAL_MS // 2
         ):
             self.sampled_ms = now_ms
-            if kib := read_kib():
-                for series in self._memory_series():
-                    series.add(now_ms, kib)
+            for resource, used in read().items():
+                for series in self._live_series(resource) if used else ():
+                    series.add(now_ms, used)
 
     def note_traffic(self, read: StatisticsReader, earlier: Statistics, now_ms: int) -> Statistics:
         """Add the requests since the last call, whose result is ``earlier``, to the newest deployment."""
@@ -193,9 +200,10 @@ class ServiceMeter(msgspec.Struct):
         return [it.last for it in self.deployments if it.last is not None]
 
     def _is_outdated(self, deployment: Deployment, last: ChangeReadings, now_ms: int) -> bool:
-        growth_kib = deployment.memory.trend.growth_kib
-        if growth_kib > 1.1 * last.memory_after.growth_kib + 1_024:
-            return True
+        for resource, (_, reported) in last.usage.items():
+            growth = _series(deployment, resource).trend.growth
+            if growth > 1.1 * reported.growth + MIN_LEAK[resource] // 8:
+                return True
         if deployment.is_superseded:
             return not last.is_superseded
         return (
@@ -234,18 +242,24 @@ class ServiceMeter(msgspec.Struct):
             was_down=it.was_down,
             memory_before=it.memory_before,
             memory_after=it.memory.trend,
+            handles={
+                resource: (before, _series(it, resource).trend)
+                for resource, before in it.handles_before.items()
+                if before.peak
+            },
         )
 
     def _is_fresh(self, now_ms: int) -> bool:
         return bool(self.deployments) and now_ms - self.deployments[-1].loaded_ms < CLOSE_WATCH_MS
 
-    def _memory_series(self) -> list[MemorySeries]:
+    def _live_series(self, resource: Resource) -> list[UsageSeries]:
         """Return the series of the newest deployment, and that of the release that is still live."""
         if not self.deployments:
-            return [self.memory]
+            return [_series(self, resource)]
         released = [it for it in self.deployments if it.has_release][-1:]
         newest = self.deployments[-1]
-        return [it.memory for it in (newest, *(it for it in released if it is not newest))]
+        live = (newest, *(it for it in released if it is not newest))
+        return [_series(it, resource) for it in live]
 
     def _assign(self, change_id: Digest, change: Change, now_ms: int) -> None:
         record, loaded_ms = change.record, min(change.loaded_ms, now_ms)
@@ -293,15 +307,16 @@ class ServiceMeter(msgspec.Struct):
             loaded_ms=loaded_ms,
             settled_ms=now_ms,
             until_ms=now_ms,
-            memory_before=self._memory_before(),
+            memory_before=self._usage_before(Resource.MEMORY),
+            handles_before={it: self._usage_before(it) for it in (Resource.FILES, Resource.TASKS)},
             restarts_before=len(earlier),
             was_down=was_down or sum(started_ms - it < OWN_RESTART_MS for it in crashes) >= 3,
         )
         self.deployments = [*self.deployments, deployment][-MAX_DEPLOYMENTS:]
 
-    def _memory_before(self) -> MemoryTrend:
-        """Return the memory in the previous state, or in an earlier one if that state was brief."""
-        trends = [self.memory.trend, *(it.memory.trend for it in self.deployments)]
+    def _usage_before(self, resource: Resource) -> UsageTrend:
+        """Return the usage in the previous state, or in an earlier one if that state was brief."""
+        trends = [_series(it, resource).trend for it in (self, *self.deployments)]
         return next((it for it in reversed(trends) if it.span_ms >= OWN_RESTART_MS), trends[-1])
 
     def _stopped_ms(self, loaded_ms: int) -> int:
@@ -311,6 +326,12 @@ class ServiceMeter(msgspec.Struct):
         down_ms, up_ms = (self.down_since_ms, loaded_ms) if self.down_since_ms else self.outage
         was_stopped = down_ms == last_ms and loaded_ms - up_ms < TOGETHER_MS
         return last_ms if was_stopped or loaded_ms - last_ms < TOGETHER_MS else loaded_ms
+
+
+def _series(owner: Deployment | ServiceMeter, resource: Resource) -> UsageSeries:
+    if resource is Resource.MEMORY:
+        return owner.memory
+    return owner.handles.setdefault(resource, UsageSeries())
 
 
 def _joins(member: Member, loaded_ms: int, deployment: Deployment) -> bool:
@@ -346,7 +367,7 @@ def _settle(deployment: Deployment, now_ms: int) -> None:
         deployment.worked_before_restart = True
     deployment.settled_ms = now_ms
     deployment.traffic.after = {}
-    deployment.memory = MemorySeries()
+    deployment.memory, deployment.handles = UsageSeries(), {}
 
 
 def _follows_traffic(deployment: Deployment, now_ms: int) -> bool:

@@ -1,28 +1,28 @@
 """The meter that takes the readings of all services on a machine. No I/O of its own."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from msgspec.structs import replace
 
-from engine.changes.model import Change, ChangeReadings
+from engine.changes.model import Change, ChangeReadings, Resource
 from engine.changes.verdicts.deployments import ServiceMeter
 from engine.changes.verdicts.traffic import Statistics
 from engine.checks.collector import CheckContext, ServiceTarget
 
 
 class DeploymentMeter:
-    """Measures each service's requests, restarts and memory around its deployments."""
+    """Measures each service's requests, restarts and resources around its deployments."""
 
     def __init__(
         self,
         traffic: Callable[[str, int, int], Statistics],
-        memory_kib: Callable[[ServiceTarget], int],
+        usage: Callable[[ServiceTarget], Mapping[Resource, int]],
         saved: Sequence[ServiceMeter] = (),
     ) -> None:
         """Create the meter from its two sources. It continues the ``saved`` readings of an earlier run."""
         self._traffic = traffic
-        self._memory_kib = memory_kib
+        self._usage = usage
         self.services = {it.service: replace(it, cursor=(0, 0)) for it in saved}
         self._statistics: dict[str, Statistics] = {}
 
@@ -39,7 +39,7 @@ class DeploymentMeter:
             meter.note_changes([it for it in changes if it.record.service == target.name], now_ms)
             # The memory of a data store grows with its data.
             if target.kind == "http" and not target.is_job:
-                meter.note_memory(partial(self._memory_kib, target), now_ms)
+                meter.note_usage(partial(self._usage, target), now_ms)
             read = partial(self._requests, target, context)
             self._statistics[target.name] = meter.note_traffic(
                 read, earlier.get(target.name, {}), now_ms

@@ -9,9 +9,10 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from engine.changes.model import ChangeReadings, Period, RouteReadings, route_digest
+from engine.changes.model import ChangeReadings, Period, Resource, RouteReadings, route_digest
 from engine.changes.verdicts.blame import Judgement
 from engine.changes.verdicts.ids import Metric, Reason
+from engine.changes.verdicts.leaks import growth_figures, judge_leak, possible_leak
 from engine.changes.verdicts.periods import PROOF, Baseline, Course, Sample, course_of, merged
 from engine.changes.verdicts.traffic import PERIOD_MS
 from engine.core.stats.ratios import is_significantly_greater
@@ -46,11 +47,8 @@ UP_SHARE = 0.7
 """A service is up once it answers this share of the requests in a period."""
 PRIOR_WEIGHT = 20
 """How many requests the whole service's error rate counts for in the baseline of one route."""
-LEAK_KIB = 48 << 10
-LEAK_LASTS_MS = 600_000
-"""How long memory must grow before that is a leak, unless the memory has run out."""
-LEAK_FACTOR = 1.5
-"""A leak takes the memory to at least this multiple of its peak before the change."""
+FAST_MS = 500
+"""A mean duration below this needs no baseline to show that a service is not slow."""
 MAX_ROUTE_FIGURES = 3
 
 
@@ -99,6 +97,8 @@ class AgentEvidence(msgspec.Struct, frozen=True, kw_only=True):
     other_findings: int = 0
     """The number of other critical findings about the service that began after the deployment."""
     is_out_of_memory: bool = False
+    running_out: frozenset[Resource] = frozenset()
+    """The resources of the service that have run out, or are forecast to."""
     has_other_cause: bool = False
     """Whether a fault that the deployment cannot have caused, such as a lock, explains failures."""
     is_overloaded: bool = False
@@ -143,7 +143,7 @@ def judge(readings: ChangeReadings, own: AgentEvidence, now_ms: int) -> Judgemen
     tests[1:] = [_in_context(it, tests[0]) for it in tests[1:]]
     tests += [_with_exceptions(_test(it, it, ready_ms), own) for it in own.calls]
     tests += [_test(it, it, ready_ms)._replace(is_probe=True) for it in own.probes]
-    if (leak := judge_leak(readings, is_out_of_memory=own.is_out_of_memory)) is not None:
+    if (leak := judge_leak(readings, own.running_out)) is not None:
         return leak
     is_early_exit = own.has_crashed and not own.is_up and readings.first_run_ms < WORKED_MS
     if is_early_exit and own.is_out_of_memory:
@@ -194,6 +194,8 @@ def _without_failure(
     """Return the verdict on a deployment that is not proven to fail."""
     doubt = _doubt(readings, own, tests, ready_ms, now_ms)
     if doubt is None and now_ms - ready_ms >= HEALTHY_AFTER_MS:
+        if _serves_requests(readings, own) and not _is_latency_known(readings, tests):
+            return Judgement(ChangeVerdict.INCONCLUSIVE, Reason.LATENCY_NOT_MEASURED)
         return Judgement(ChangeVerdict.HEALTHY, Reason.NO_REGRESSION)
     allowed_ms = UNDECIDED_AFTER_MS if ready_ms else own.start_ms + QUIET_MS
     if doubt is not None and now_ms - max(ready_ms, readings.settled_ms) >= allowed_ms:
@@ -203,24 +205,22 @@ def _without_failure(
     return Judgement()
 
 
-def judge_leak(readings: ChangeReadings, *, is_out_of_memory: bool) -> Judgement | None:
-    """Return an unhealthy verdict if memory has grown steadily since a deployment, as it did not before."""
-    before, after = readings.memory_before, readings.memory_after
-    is_new = before.peak_kib and not (
-        before.is_growing and 4 * before.kib_per_min >= after.kib_per_min
-    )
-    is_large = after.growth_kib >= LEAK_KIB and after.peak_kib >= LEAK_FACTOR * before.peak_kib
-    # Caches also grow for a while, so the earlier state must have had as long to fill them.
-    is_lasting = after.is_growing and min(after.growth_ms, before.span_ms) >= LEAK_LASTS_MS
-    if not (is_new and is_large and (is_out_of_memory or is_lasting)):
-        return None
-    rate = before.kib_per_min if before.is_growing else 0
-    figures = (
-        Figure(Metric.MEMORY_GROWTH.value, rate, after.kib_per_min),
-        Figure(Metric.MEMORY.value, before.peak_kib, after.peak_kib),
-        Figure(Metric.RESTARTS.value, readings.restarts_before, readings.restarts),
-    )
-    return Judgement(ChangeVerdict.UNHEALTHY, Reason.MEMORY_GROWTH, figures)
+def _is_latency_known(readings: ChangeReadings, tests: Sequence[_RouteTest]) -> bool:
+    """Check whether the durations of enough requests show that the service has not become slow."""
+    for test in tests:
+        before, after = test.readings.before, merged(test.after)
+        if test.is_probe or test.readings.route or 2 * after.timed < MIN_REQUESTS:
+            continue
+        # An agent's own totals of an access log count every request as timed.
+        if not (after.duration_ms or test.readings in readings.routes):
+            continue
+        if before.timed or after.duration_ms < FAST_MS * after.timed:
+            return True
+    return False
+
+
+def _serves_requests(readings: ChangeReadings, own: AgentEvidence) -> bool:
+    return own.needs_traffic or any(it.before.requests for it in readings.routes)
 
 
 def _ready_ms(readings: ChangeReadings, own: AgentEvidence) -> int:
@@ -498,9 +498,10 @@ def _doubt(
         or any(_failed_lately(it, now_ms) for it in tests)
     ):
         return Reason.UNCLEAR
+    if possible_leak(readings):
+        return Reason.POSSIBLE_LEAK
     served = _served([it for it in tests if not it.is_probe])
-    has_routes = own.needs_traffic or any(it.before.requests for it in readings.routes)
-    is_idle = has_routes and served.requests - served.failed < MIN_REQUESTS
+    is_idle = _serves_requests(readings, own) and served.requests - served.failed < MIN_REQUESTS
     return Reason.TOO_LITTLE_TRAFFIC if is_idle or own.awaits_work else None
 
 
@@ -567,8 +568,11 @@ def _figures(
         share = _permille(own.checks.failed, own.checks.requests)
         found.append(Figure(Metric.FAILED_CHECKS.value, 0, share, own.checks.requests))
     before, after = readings.memory_before, readings.memory_after
-    if before.peak_kib and after.peak_kib:
-        found.append(Figure(Metric.MEMORY.value, before.peak_kib, after.peak_kib))
+    leaked = possible_leak(readings) if reason is Reason.POSSIBLE_LEAK else None
+    if leaked:
+        found[:0] = growth_figures(readings, leaked)
+    elif before.peak and after.peak:
+        found.append(Figure(Metric.MEMORY.value, before.peak, after.peak))
     if own.effects or own.other_findings:
         found.append(Figure(Metric.FINDINGS.value, 0, own.effects + own.other_findings))
     deciding = _DECIDING.get(reason) if reason is not None else None

@@ -20,6 +20,11 @@ REASONS: Mapping[str, str] = {
     Reason.FAILED_CHECKS: "Health checks or probes have failed since the change.",
     Reason.NEW_EXCEPTIONS: "The service has repeatedly logged new errors since the change.",
     Reason.MEMORY_GROWTH: "The service's memory has grown steadily since the change.",
+    Reason.FILE_GROWTH: "The service's open files have grown steadily since the change.",
+    Reason.TASK_GROWTH: "The service's processes and threads have grown steadily since the change.",
+    Reason.POSSIBLE_LEAK: "The service may have a leak. Its usage has not levelled off since the change.",
+    Reason.LATENCY_NOT_MEASURED: "The error rate has not risen, but latency was not compared. That "
+    "needs the durations of requests, as in an access log (docs/how-to/checks.md#access-logs).",
     Reason.NEW_FINDING: "A direct check has found a problem that began with the change.",
     Reason.WORK_STOPPED: "The service's background work has stopped or failed since the change.",
     Reason.TOO_LITTLE_TRAFFIC: "There has been too little traffic to judge the change.",
@@ -32,10 +37,6 @@ REASONS: Mapping[str, str] = {
     Reason.HOST_CHANGE: "A change of the host is recorded, but no service is judged by it.",
 }
 UNREQUESTED = "The service keeps running without repeated new errors. No requests were measured."
-UNTIMED = (
-    "The error rate has not risen significantly. Latency was not compared, because the access "
-    "log has no durations (docs/how-to/checks.md#access-logs)."
-)
 
 
 def describe_verdict(
@@ -53,10 +54,7 @@ def describe_verdict(
     first = f"{verdict.value.capitalize()}. {REASONS.get(reason, '')}".strip()
     figures = tuple(figures)
     metrics = {it.metric for it in figures}
-    is_untimed = Metric.ERRORS in metrics and Metric.LATENCY not in metrics
-    if verdict is ChangeVerdict.HEALTHY and is_untimed and reason != Reason.NO_MORE_ERRORS:
-        first = f"Healthy. {UNTIMED}"
-    elif (
+    if (
         verdict is ChangeVerdict.HEALTHY
         and metrics
         and metrics.isdisjoint((Metric.REQUESTS, Metric.ERRORS))
@@ -97,6 +95,10 @@ def _columns(figure: Figure) -> tuple[str, str, str]:
         Metric.ERROR_LINES.value: ("Error lines in the log within a minute", _number),
         Metric.MEMORY.value: ("Memory", _kibibytes),
         Metric.MEMORY_GROWTH.value: ("Memory growth per minute", _kibibytes),
+        Metric.FILES.value: ("Open files", _number),
+        Metric.FILE_GROWTH.value: ("Growth of open files per minute", _number),
+        Metric.TASKS.value: ("Processes and threads", _number),
+        Metric.TASK_GROWTH.value: ("Growth of processes and threads per minute", _number),
         Metric.FINDINGS.value: ("Critical findings", _number),
     }.get(figure.metric, (figure.metric, _number))
     return label, show(figure.before), show(figure.after)

@@ -1,6 +1,17 @@
 """The list of checks of the host and its containers. No I/O."""
 
-from engine.checks.host import clock, disks, dns, leaks, load, memory, processes, services, tables
+from engine.checks.host import (
+    clock,
+    disks,
+    dns,
+    leaks,
+    load,
+    memory,
+    postponed,
+    processes,
+    services,
+    tables,
+)
 from engine.checks.model import Check
 
 CHECKS: tuple[Check, ...] = (
@@ -9,6 +20,7 @@ CHECKS: tuple[Check, ...] = (
     disks.DELETED_LOG,
     *memory.CHECKS,
     *leaks.CHECKS,
+    *postponed.CHECKS,
     *load.CHECKS,
     *processes.CHECKS,
     *tables.CHECKS,

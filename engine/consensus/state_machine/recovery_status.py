@@ -13,5 +13,7 @@ class RecoveryStatus(StrEnum):
     """Nothing fails any more, but no request has succeeded where requests failed."""
     UNVERIFIED = "unverified"
     """The agents have stopped waiting for evidence of a recovery."""
+    POSTPONED = "postponed"
+    """Nothing fails after a restart, but the leak that made it necessary is not known to have ended."""
     LASTED = "lasted"
     """The probation of the incident's fix is over."""

@@ -187,6 +187,8 @@ def _state(
     is_awaited = has_recovery_status(machine, incident.key, RecoveryStatus.AWAITED)
     if is_awaited and incident.status is IncidentStatus.ACTED:
         return "Waiting for a request that tests the fix"
+    if has_recovery_status(machine, incident.key, RecoveryStatus.POSTPONED):
+        return "Postponed, usage has not levelled off"
     return state_label(incident.status)
 
 

@@ -336,6 +336,7 @@ def _build_failure(
         symptoms=current_symptoms(incident, council, window, now_ms) if window is not None else (),
         has_returned=has_returned,
         awaits_requests=has_recovery_status(council, incident.key, RecoveryStatus.AWAITED)
+        or has_recovery_status(council, incident.key, RecoveryStatus.POSTPONED)
         or _awaits_late_data(incident, window),
         cause=_stated_cause(account),
         sites=() if account.declared_title else tuple(affected_sites(account)),
@@ -528,6 +529,8 @@ def _activity(
         return f"is waiting: {label(council, service)} is in a maintenance window"
     if has_recovery_status(council, incident.key, RecoveryStatus.AWAITED):
         return "cannot verify a recovery yet: too few requests have arrived where requests failed"
+    if has_recovery_status(council, incident.key, RecoveryStatus.POSTPONED):
+        return "has only postponed the failure: the usage has not levelled off since the restart"
     if council.frozen:
         return "applies no fixes: all automation is frozen"
     if incident.status is IncidentStatus.DIAGNOSED and no_plan:

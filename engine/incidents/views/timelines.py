@@ -82,6 +82,7 @@ AWAIT_TIMES_MS = 3_000
 _ATTRIBUTE_TEXTS = {
     f"{RECOVERY} {RecoveryStatus.AWAITED}": "waiting for a request to succeed where requests failed",
     f"{RECOVERY} {RecoveryStatus.UNVERIFIED}": "no request or check has shown a recovery",
+    f"{RECOVERY} {RecoveryStatus.POSTPONED}": "the failure is only postponed until the usage levels off",
     f"{RECOVERY} {RecoveryStatus.LASTED}": "the fault has not returned, so the fix counts as a success",
 }
 _NO_PLAN = "nobody has a plan"

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Mapping
 
+from engine.checks.host.postponed import POSTPONED
 from engine.checks.registry import CHECKS
 from engine.checks.work import JOB_CHECK_IDS
 from engine.consensus.cluster.finding_refs import finding_digest, machine_subject
@@ -63,6 +64,7 @@ def active_warnings(
             or finding.service in troubled
             or (not finding.service and machine_subject(node) in subjects)
             or _is_in_maintenance(shown, council)
+            or (finding.check == POSTPONED.id and digest.hex() in cleared)  # It ends an incident.
         )
         found.setdefault(key, ActiveWarning(key, shown, is_muted, is_incident))
     return tuple(found.values())[:MAX_WARNINGS]

@@ -27,12 +27,12 @@ from engine.changes.store.change_log import (
     read_coverage,
 )
 from engine.changes.tracker import object_ref
-from engine.changes.verdicts.ids import Reason
+from engine.changes.verdicts.ids import Reason, has_worked
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
-from engine.consensus.state_machine.service_changes import last_healthy_change, updated_changes
+from engine.consensus.state_machine.service_changes import updated_changes
 from engine.consensus.state_machine.state import AgreedChange
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, encode
@@ -339,8 +339,12 @@ class ChangeIntake:
         return tuple(self._announced.values())
 
     def _healthy_states(self) -> dict[str, Digest]:
-        found = (last_healthy_change(self._machine, it) for it in self._machine.service_changes)
-        records = (it.record for it in found if it is not None)
+        changes = (it for each in self._machine.service_changes.values() for it in each)
+        records = (
+            it.record
+            for it in changes
+            if has_worked(it.verdict, it.reason) and it.reverted_by is None
+        )
         return {it.service: it.new for it in records if isinstance(it, ChangeObserved)}
 
     def _node_of(self, service: str) -> str:

@@ -5,7 +5,14 @@ from random import Random
 
 from msgspec.structs import replace
 
-from engine.changes.model import Change, ChangeReport, EarlierSecrets, ServiceState, StateRisks
+from engine.changes.model import (
+    Change,
+    ChangeReport,
+    EarlierSecrets,
+    Resource,
+    ServiceState,
+    StateRisks,
+)
 from engine.changes.verdicts.meter import DeploymentMeter
 from engine.changes.verdicts.traffic import Statistics
 from engine.checks.collector import CheckContext, ServiceTarget
@@ -57,6 +64,7 @@ class Traffic:
         self.respond: Response = works
         self.since_ms = 0
         self.routes: tuple[str, ...] = ROUTES
+        self.is_timed = True
         self._histories = {it: TrafficHistory() for it in (*ROUTES, ALL_ROUTES)}
 
     def second(self, now_ms: int) -> list[int]:
@@ -71,7 +79,9 @@ class Traffic:
                 if 400 <= status < 500:
                     history.add(now_ms, (0, 0, 0), [], rejected=1)
                 else:
-                    history.add(now_ms, (1, status >= 500, 0), [took_ms], 1, status == 500)
+                    history.add(
+                        now_ms, (1, status >= 500, 0), [took_ms] * self.is_timed, 1, status == 500
+                    )
             statuses.append(status)
         return statuses
 
@@ -101,12 +111,13 @@ class DeployedSite(Site):
     ) -> None:
         self.traffic = Traffic(seed, per_s)
         self.memory_kib: Callable[[float], int] = lambda _age_s: 200_000
+        self.open_files: Callable[[float], int] = lambda _age_s: 12
         self.errors: dict[ServiceName, tuple[str, str]] = {}
         """The error line that a service logs every second, with its known cause."""
         self.changes: list[Change] = []
         self.states = {it.name: [state_of(it.name, 0)] for it in FLEET.service}
         self.reverted: list[RevertChange] = []
-        self._meter = DeploymentMeter(self.traffic.statistics, self._memory)
+        self._meter = DeploymentMeter(self.traffic.statistics, self._usage)
         super().__init__(catalogue, checks={**REAL_CHECKS, **CHECKS}, fleet=fleet)
         self.run(120, step_s=4)
 
@@ -201,6 +212,7 @@ class DeployedSite(Site):
         assert live is not None
         self.heal()
         self.errors, self.memory_kib = {}, lambda _age_s: 200_000
+        self.open_files = lambda _age_s: 12
         for step, action in enumerate(live.plan.actions):
             assert isinstance(action, RevertChange)
             self.reverted.append(action)
@@ -208,9 +220,11 @@ class DeployedSite(Site):
             self.change(action.service, to=action.restored, version="1")
             self.harness.act(step=step)
 
-    def _memory(self, target: ServiceTarget) -> int:
+    def _usage(self, target: ServiceTarget) -> dict[Resource, int]:
         age_s = (self.now_ms - self.processes[ServiceName(target.name)].started_ms) / 1_000
-        return self.memory_kib(age_s) if target.name == WEB else 50_000
+        if target.name != WEB:
+            return {Resource.MEMORY: 50_000}
+        return {Resource.MEMORY: self.memory_kib(age_s), Resource.FILES: self.open_files(age_s)}
 
     def _status(self) -> FleetStatus:
         found = super()._status()

@@ -6,7 +6,8 @@ from msgspec.structs import replace
 from engine.changes.model import Change, EarlierSecrets, route_digest
 from engine.changes.verdicts.blame import blamed_changes
 from engine.changes.verdicts.ids import Metric, Reason
-from engine.changes.verdicts.wording import describe_verdict
+from engine.checks.host.leaks import LEAK
+from engine.checks.model import CheckedObject, FindingSeverity
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic_readings import ServiceSockets
 from engine.consensus.cluster import action_catalogue
@@ -21,7 +22,6 @@ from engine.core.types import (
     ChangeObserved,
     ChangeVerdict,
     FaultKind,
-    Figure,
     Hypothesis,
     IncidentDiagnosed,
     PlanAssessed,
@@ -343,6 +343,46 @@ def test_a_leak_hours_later_points_to_its_release() -> None:
     site.traffic.respond, site.probe_failure = answers(500), status_reason(500)
     site.execute()
     assert blamed(site) == [change.id]
+
+
+def test_a_release_whose_latency_is_not_measured_is_inconclusive_and_not_blamed_later() -> None:
+    site = DeployedSite()
+    site.traffic.is_timed = False
+    change = site.deploy()
+    assert verdict_of(site, change) == (INCONCLUSIVE, Reason.LATENCY_NOT_MEASURED)
+    site.run(60, step_s=4)
+    site.traffic.respond, site.probe_failure = answers(500), status_reason(500)
+    site.run(60, step_s=2)
+    assert site.incidents
+    assert site.agreed(change).reason == Reason.LATENCY_NOT_MEASURED
+    assert not any(isinstance(it, RevertChange) for it in site.actions)
+
+
+@pytest.mark.parametrize("limit", ["files", "memory"])
+def test_a_leaking_release_is_never_healthy_and_is_undone_before_its_limit(limit: str) -> None:
+    site = DeployedSite()
+    change = site.deploy()
+    if limit == "files":
+        site.open_files = lambda age_s: 12 + round(3 * age_s)
+    else:
+        site.memory_kib = lambda age_s: 200_000 + round(3_000 * age_s)
+    assert verdict_of(site, change) == (INCONCLUSIVE, Reason.POSSIBLE_LEAK)
+    leaked = CheckedObject("limit", limit)
+    site.find(LEAK, WEB, object=leaked, severity=FindingSeverity.WARNING)
+    site.run(10)
+    assert (site.agreed(change).verdict, site.incidents) == (UNHEALTHY, [])
+    site.find(LEAK, WEB, object=leaked)
+    site.execute()
+    assert [it.change for it in site.reverted] == [change.id]
+    assert site.actions == site.reverted
+
+
+def test_a_release_that_fills_a_larger_pool_is_healthy_once_it_is_full() -> None:
+    site = DeployedSite()
+    change = site.deploy()
+    site.open_files = lambda age_s: 12 + round(min(100, age_s))
+    site.run(200, step_s=4)
+    assert site.agreed(change).verdict is HEALTHY
 
 
 def test_a_server_without_a_known_caller_is_not_healthy_without_requests() -> None:
@@ -681,15 +721,6 @@ def test_a_cause_that_was_logged_before_the_undo_does_not_delay_the_recovery():
     site.execute()
     site.run(25)
     assert [(bool(it.closed_at), len(it.attempts)) for it in site.incidents] == [(True, 1)]
-
-
-def test_a_healthy_verdict_says_if_latency_was_not_compared():
-    errors, latency = (Figure(it.value, 0, 0, 100) for it in (Metric.ERRORS, Metric.LATENCY))
-    texts = [
-        describe_verdict(HEALTHY, Reason.NO_REGRESSION, figures)[0]
-        for figures in ((errors,), (errors, latency))
-    ]
-    assert ["Latency was not compared" in it for it in texts] == [True, False]
 
 
 def test_a_verdict_does_not_change_while_a_slow_undo_runs():

@@ -101,8 +101,8 @@ class Server(Site):
         )
         self.sent = []
 
-    def false_alarm(self):
-        it = self.council.open_incidents[-1]
+    def false_alarm(self, index=-1):
+        it = self.council.open_incidents[index]
         self.harness.say(
             OPERATOR,
             IncidentClosedManually(
@@ -483,9 +483,9 @@ def test_a_false_alarm_mutes_no_symptom_that_another_open_incident_has():
     server.kill(REDIS)
     server.run(40)
     assert len(server.council.open_incidents) == 2
-    server.false_alarm()
+    server.false_alarm(0)
     server.run(10)
-    assert list(server.council.mutes) == [f"service:{REDIS}"]
+    assert [it.partition("/")[0] for it in server.council.mutes] == [f"finding:{LOCK.id}"]
 
 
 def test_a_service_that_was_down_at_connect_is_announced_until_it_runs():

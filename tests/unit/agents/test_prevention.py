@@ -5,9 +5,14 @@ import pytest
 from engine.checks.datastores.connections import CONNECTION_LEAK
 from engine.checks.host.disks import DELETED_LOG, FILLING
 from engine.checks.host.leaks import LEAK
+from engine.checks.host.postponed import POSTPONED
+from engine.checks.model import FindingSeverity
 from engine.checks.registry import CHECKS
+from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import RestartService, SignalKind
+from engine.incidents.views.situation import troubles
+from engine.notify.engine_status import NotificationStage
 from engine.telemetry.samples import UsageObservation
 from tests.unit.agents.checked_site import DB, PROXY, REDIS, WEB, Site
 
@@ -63,3 +68,45 @@ def test_a_forecast_does_not_absorb_a_later_problem_of_a_dependency():
     site.find(CHECKS["datastore.connections"], DB, affected=(WEB,))
     site.run(15)
     assert [it.subject for it in site.incidents] == [PROXY, DB]
+
+
+def restart_during_leak(site):
+    site.harness.key = site.incidents[-1].key
+    site.fixed.add(WEB)
+    site.restart(WEB)
+    site.harness.act()
+    site.heal()
+    site.find(POSTPONED, WEB, severity=FindingSeverity.WARNING)
+
+
+def test_a_restart_resolves_a_leak_only_once_the_usage_has_levelled_off():
+    site = site_with(LEAK, WEB)
+    restart_during_leak(site)
+    site.run(600, step_s=5)
+    (incident,) = site.incidents
+    (problem,), _ = troubles(site.council, site.windows[0], {}, {}, site.now_ms)
+    assert (incident.status, problem.stage) == (IncidentStatus.ACTED, NotificationStage.MENDING)
+    assert any("only postponed" in it.words for it in problem.facts)
+    site.heal()
+    site.run(20)
+    assert incident.status is IncidentStatus.RECOVERED
+
+
+def test_a_postponed_leak_that_becomes_urgent_again_gets_another_restart():
+    site = site_with(LEAK, WEB)
+    restart_during_leak(site)
+    site.run(1_200, step_s=10)
+    site.find(LEAK, WEB)
+    site.run(90)
+    assert len(site.incidents) == 1
+    assert len(set(site.actions)) == 2
+
+
+def test_a_failure_during_a_postponed_leak_reaches_a_person():
+    site = site_with(LEAK, WEB)
+    restart_during_leak(site)
+    site.run(300, step_s=5)
+    site.fail_users()
+    site.failing_per_s = 10
+    site.run(120, step_s=2)
+    assert any(it.status in OPERATOR_OWNED_STATUSES for it in site.incidents)

@@ -2,10 +2,14 @@
 
 import mmap
 import os
+import socket
+import threading
+from contextlib import ExitStack
 from pathlib import Path
 
 from engine.changes.meter import MeterInputs
-from engine.changes.store.readings import FILE_NAME, SAVE_INTERVAL_MS, StoredMeter, read_memory_kib
+from engine.changes.model import Resource
+from engine.changes.store.readings import FILE_NAME, SAVE_INTERVAL_MS, StoredMeter, read_usage
 from engine.changes.verdicts.traffic import WHOLE, by_route
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.model import CheckedObject, CheckReport
@@ -56,12 +60,23 @@ def test_a_damaged_file_is_replaced(tmp_path: Path) -> None:
 
 
 def test_the_memory_of_a_real_process_is_read() -> None:
-    before = read_memory_kib(THIS_PROCESS)
+    before = read_usage(THIS_PROCESS)[Resource.MEMORY]
     # A new mapping always needs new pages, whereas the allocator may reuse freed ones.
     with mmap.mmap(-1, 64 << 20, flags=mmap.MAP_PRIVATE) as filled:
         for offset in range(0, len(filled), mmap.PAGESIZE):
             filled[offset] = 1
-        assert read_memory_kib(THIS_PROCESS) - before > len(filled) >> 11
+        assert read_usage(THIS_PROCESS)[Resource.MEMORY] - before > len(filled) >> 11
+
+
+def test_the_files_and_threads_of_a_real_process_are_read() -> None:
+    before, done = read_usage(THIS_PROCESS), threading.Event()
+    with ExitStack() as stack:
+        stack.callback(done.set)
+        for _ in range(40):
+            stack.enter_context(socket.socket())
+            threading.Thread(target=done.wait).start()
+        after = read_usage(THIS_PROCESS)
+    assert all(after[it] - before[it] > 20 for it in (Resource.FILES, Resource.TASKS))
 
 
 def test_the_failing_route_of_another_upstream_is_left_out() -> None:

@@ -6,12 +6,13 @@ from random import Random
 
 import pytest
 
-from engine.changes.model import Change, ChangeReadings
+from engine.changes.model import Change, ChangeReadings, Resource
 from engine.changes.verdicts.blame import Judgement
 from engine.changes.verdicts.ids import Metric, Reason
+from engine.changes.verdicts.leaks import judge_leak
 from engine.changes.verdicts.meter import DeploymentMeter
 from engine.changes.verdicts.periods import Baseline, Course, Sample, course_of
-from engine.changes.verdicts.rules import AgentEvidence, judge, judge_leak
+from engine.changes.verdicts.rules import AgentEvidence, judge
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.core.types import ChangeKind, ChangeObserved, ChangeVerdict, ObjectRef
 from tests.unit.agents.checked_site import BEGAN_MS, WEB
@@ -40,8 +41,9 @@ class Machine:
         self.readings: list[ChangeReadings] = []
         self.run(120)
 
-    def _memory(self, _target: ServiceTarget) -> int:
-        return round(self.memory_kib((self.now_ms - self.traffic.since_ms) / 1_000))
+    def _memory(self, _target: ServiceTarget) -> dict[Resource, int]:
+        age_s = (self.now_ms - self.traffic.since_ms) / 1_000
+        return {Resource.MEMORY: round(self.memory_kib(age_s))}
 
     def run(self, seconds: int, step_s: int = 2) -> None:
         for _ in range(seconds // step_s):
@@ -259,7 +261,7 @@ def test_only_new_steady_growth_is_a_leak(
     found = []
     for _ in range(60):
         machine.run(60, step_s=10)
-        found.append(judge_leak(machine.readings[-1], is_out_of_memory=False))
+        found.append(judge_leak(machine.readings[-1], ()))
     assert any(found) is is_leak
 
 

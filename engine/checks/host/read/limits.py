@@ -1,7 +1,7 @@
 """Reads how much of their limits on memory and open files the services use."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 
 from engine.checks.collector import CheckContext, ServiceTarget
@@ -25,16 +25,22 @@ class LimitReader:
         self._scanned_ms = 0
         self._notable: set[str] = set()
 
-    def read(self, context: CheckContext, memory: MemoryReading) -> list[LimitUsage]:
-        """Return the usage of the long-running services. A job frees its resources when it ends."""
+    def read(
+        self, context: CheckContext, memory: MemoryReading, followed: Collection[str] = ()
+    ) -> list[LimitUsage]:
+        """Return the notable usage of the long-running services, and all usage of the ``followed`` ones.
+
+        A job frees its resources when it ends.
+        """
         if is_due := not 0 <= context.now_ms - self._scanned_ms < SCAN_MS:
             self._scanned_ms = context.now_ms
         services = {it.name: it for it in context.services if it.pids and not it.is_job}
         found: list[LimitUsage] = []
         for it in services.values():
-            if is_due or it.name in self._notable:
+            if is_due or it.name in self._notable or it.name in followed:
                 with suppress(NotRecordedError):
-                    found += _process_limits(it, memory.total_bytes, memory.available_bytes)
+                    usages = _process_limits(it, memory.total_bytes, memory.available_bytes)
+                    found += (each for each in usages if each.is_notable or it.name in followed)
         # The helper processes of a data store close their files after each task, such as a checkpoint.
         found = [
             it
@@ -67,7 +73,7 @@ class LimitReader:
 def _process_limits(
     service: ServiceTarget, total_bytes: int, available_bytes: int, /
 ) -> list[LimitUsage]:
-    """Return the notable usage. This is one reading, because arguments and variables have secrets."""
+    """Return the usage of each limit. This is one reading, because arguments and variables have secrets."""
     found, resident = list[LimitUsage](), 0
     for pid in proc.processes_of(service):
         sizes = {name: int(it) << 10 for name, it in _KILOBYTES.findall(proc_text(pid, "status"))}
@@ -77,7 +83,7 @@ def _process_limits(
     resident = min(resident, total_bytes - available_bytes)
     amounts = (resident, total_bytes, total_bytes - available_bytes - resident)
     found.append(LimitUsage(service.name, service.pids[0], "memory", "host memory", *amounts))
-    return [it for it in found if it.is_notable]
+    return [it for it in found if it.limit]
 
 
 def _own_limits(service: str, pid: int, sizes: dict[str, int]) -> Iterator[LimitUsage]:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
-from engine.checks.host import leaks, load, memory, processes
+from engine.checks.host import leaks, load, memory, postponed, processes
 from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.load import LoadReading, load_findings, parse_pressure
 from engine.checks.host.memory import MemoryReading, OomKillTracker, memory_findings
@@ -28,7 +28,16 @@ class ResourceCollector(Collector):
     """Reads the host's totals on every run, and all processes only when something is wrong."""
 
     name = "CPU and memory"
-    checks = tuple(it.id for it in (*load.CHECKS, *memory.CHECKS, *leaks.CHECKS, *processes.CHECKS))
+    checks = tuple(
+        it.id
+        for it in (
+            *load.CHECKS,
+            *memory.CHECKS,
+            *leaks.CHECKS,
+            *postponed.CHECKS,
+            *processes.CHECKS,
+        )
+    )
     interval_s = 5.0
     idle_interval_s = 8.0
     deep_interval_s = 3.0
@@ -38,6 +47,7 @@ class ResourceCollector(Collector):
         self._rates, self._program_rates = Rates(), Rates()
         self._lasting = LastingFindings(critical_ms=15_000, warning_ms=300_000)
         self._limits, self._leaks = LimitReader(), leaks.LeakTracker()
+        self._postponed = postponed.PostponedLeaks()
         self._kills = OomKillTracker()
         self._programs: tuple[processes.ProgramUsage, ...] = ()
         self._programs_due_ms = 0
@@ -51,12 +61,14 @@ class ResourceCollector(Collector):
             clock.sleep(ONCE_SAMPLE_S)
         busy, used = self._read(context)
         found = (*load_findings(busy), *memory_findings(used))
-        limits = () if context.once else self._limits.read(context, used)
+        limits = () if context.once else self._limits.read(context, used, self._postponed.services)
+        forecasts = self._leaks.evaluate(limits, context.now_ms)
         return CollectorResult(
             (
                 *self._lasting.apply(found, context.now_ms, once=context.once),
                 *self._kills.evaluate(used, context.now_ms),
-                *self._leaks.evaluate(limits, context.now_ms),
+                *forecasts,
+                *self._postponed.evaluate(limits, forecasts, context.now_ms),
                 *processes.top_findings(self._programs),
             ),
             unavailable=self._unsupported,

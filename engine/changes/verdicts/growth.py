@@ -1,11 +1,11 @@
-"""Finds steady growth in the memory of a service's processes, in bounded space. No I/O."""
+"""Finds steady growth in a service's use of a resource, in bounded space. No I/O."""
 
 from itertools import pairwise
 
 import msgspec
 from msgspec.structs import replace
 
-from engine.changes.model import MemoryTrend
+from engine.changes.model import UsageTrend
 
 MAX_POINTS = 48
 """When a series has this many points, neighbours are merged, so that it covers hours or days."""
@@ -16,10 +16,10 @@ LEVELLING = 0.5
 """Growth is steady if each segment adds at least this share of the mean increase."""
 
 
-class MemorySeries(msgspec.Struct):
-    """The memory of a service since some moment, such as a deployment."""
+class UsageSeries(msgspec.Struct):
+    """The usage of one resource since some moment, such as a deployment."""
 
-    trend: MemoryTrend = MemoryTrend()
+    trend: UsageTrend = UsageTrend()
     first_ms: int = 0
     step_ms: int = FIRST_STEP_MS
     points: list[tuple[int, int]] = []
@@ -29,26 +29,26 @@ class MemorySeries(msgspec.Struct):
         """Begin a new series for a new process. The largest growth so far is kept."""
         self.points, self.step_ms = [], FIRST_STEP_MS
 
-    def add(self, at_ms: int, kib: int) -> None:
+    def add(self, at_ms: int, used: int) -> None:
         """Add a reading. The lowest readings count, because garbage is collected between them."""
         self.first_ms = self.first_ms or at_ms
         if self.points and at_ms - self.points[-1][0] < self.step_ms:
-            self.points[-1] = (self.points[-1][0], min(kib, self.points[-1][1]))
+            self.points[-1] = (self.points[-1][0], min(used, self.points[-1][1]))
         else:
-            self.points.append((at_ms, kib))
+            self.points.append((at_ms, used))
         if len(self.points) >= MAX_POINTS:
             pairs = zip(self.points[::2], self.points[1::2], strict=True)
             self.points = [(first[0], min(first[1], second[1])) for first, second in pairs]
             self.step_ms = (at_ms - self.points[0][0]) // len(self.points)
         trend = self.trend
-        growth_kib, growth_ms = self._steady_growth()
-        if growth_kib > trend.growth_kib:
-            trend = replace(trend, growth_kib=growth_kib, growth_ms=growth_ms)
+        growth, growth_ms = self._steady_growth()
+        if growth > trend.growth:
+            trend = replace(trend, growth=growth, growth_ms=growth_ms)
         self.trend = replace(
             trend,
-            peak_kib=max(trend.peak_kib, kib),
+            peak=max(trend.peak, used),
             span_ms=at_ms - self.first_ms,
-            is_growing=growth_kib > 0,
+            is_growing=growth > 0,
         )
 
     def _steady_growth(self) -> tuple[int, int]:
@@ -61,7 +61,9 @@ class MemorySeries(msgspec.Struct):
             return 0, 0
         size = len(points) // SEGMENTS
         points = points[-size * SEGMENTS :]
-        lows = [min(kib for _, kib in points[at : at + size]) for at in range(0, len(points), size)]
+        lows = [
+            min(used for _, used in points[at : at + size]) for at in range(0, len(points), size)
+        ]
         rises = [later - earlier for earlier, later in pairwise(lows)]
         if min(rises) <= 0 or min(rises) < LEVELLING * sum(rises) / len(rises):
             return 0, 0

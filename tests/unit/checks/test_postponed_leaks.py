@@ -1,0 +1,51 @@
+"""A leak is followed from the process that was running out into its successor."""
+
+from collections.abc import Callable
+
+import pytest
+
+from engine.checks.host.leaks import LeakTracker, LimitUsage
+from engine.checks.host.postponed import PostponedLeaks
+
+LIMIT = 2_000
+Curve = Callable[[int], float]
+
+
+def reported(first: Curve, first_s: int, second: Curve, second_s: int) -> list[bool]:
+    """Return for each reading of the second process whether the leak is reported as postponed."""
+    leaks, postponed, found = LeakTracker(), PostponedLeaks(), list[bool]()
+    for at_s in range(0, first_s + second_s, 5):
+        pid, used = (1, first(at_s)) if at_s < first_s else (2, second(at_s - first_s))
+        usages = [LimitUsage("api", pid, "files", "ulimit -n", min(LIMIT, round(used)), LIMIT)]
+        findings = postponed.evaluate(usages, leaks.evaluate(usages, 1_000 * at_s), 1_000 * at_s)
+        assert pid == 2 or not findings
+        found += [bool(findings)] * (pid == 2)
+    return found
+
+
+@pytest.mark.parametrize(
+    ("curve", "first_s", "second_s"),
+    [
+        (lambda age_s: 20 + 5 * age_s, 340, 300),
+        (lambda age_s: 20 + 100 * (age_s // 20), 360, 300),
+        (lambda age_s: 20 + 25 * age_s, 85, 70),
+        (lambda age_s: 20 + age_s / 10, 18_000, 9_000),
+    ],
+    ids=["steady", "in batches", "too fast for a forecast", "over hours"],
+)
+def test_a_leak_that_goes_on_stays_reported(curve: Curve, first_s: int, second_s: int) -> None:
+    assert all(reported(curve, first_s, curve, second_s))
+
+
+def test_the_report_ends_once_the_new_process_has_warmed_up() -> None:
+    found = reported(lambda age_s: 20 + 5 * age_s, 340, lambda age_s: min(120, 4 * age_s), 150)
+    assert (found[0], found[-1]) == (True, False)
+
+
+@pytest.mark.parametrize(
+    "curve",
+    [lambda _: 1_900, lambda age_s: 1_950 if age_s > 300 else 300, lambda age_s: 300 + age_s],
+    ids=["always full", "one jump", "far from the limit"],
+)
+def test_the_restart_of_a_process_that_was_not_leaking_is_not_reported(curve: Curve) -> None:
+    assert not any(reported(curve, 400, lambda age_s: 5 * age_s, 100))
