@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from engine.checks.acceptance import Acceptance
 from engine.checks.delayed_traffic import DelayedTraffic
 from engine.checks.model import (
     CheckFinding,
@@ -89,6 +90,8 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     event_marker: int = 0
     """A number that differs after a change, a new exception or the start of an incident."""
     peers: Peers = Peers()
+    accepted: frozenset[Acceptance] = frozenset()
+    """What people have accepted as normal in the last minutes."""
 
     def service(self, name: str) -> ServiceTarget | None:
         """Return the service with this name, or None if it does not run on this machine."""

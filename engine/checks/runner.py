@@ -9,6 +9,7 @@ from contextlib import suppress
 import structlog
 from msgspec.structs import replace
 
+from engine.checks.acceptance import Acceptance
 from engine.checks.collector import (
     CheckContext,
     CheckUnavailableError,
@@ -85,6 +86,7 @@ class CheckScheduler:
         self.changes: Callable[[], Hashable] = tuple
         """Returns a value that differs after the change log has recorded a change."""
         self.peers: Callable[[], Peers] = Peers
+        self.accepted = lambda: frozenset[Acceptance]()
         """Returns what the fleet's other machines have announced."""
         self._probe_requests = 0
         self._has_first_run = asyncio.Event()
@@ -240,6 +242,7 @@ class CheckScheduler:
             system_map=self._builder.system_map or SystemMap(),
             event_marker=hash((self._probe_requests, self.changes())),
             peers=self.peers(),
+            accepted=self.accepted(),
         )
 
         async def prepare_and_collect() -> CollectorResult:

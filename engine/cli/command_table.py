@@ -307,6 +307,13 @@ COMMANDS = (
         "add_unmute_arguments",
     ),
     Command(
+        "accept",
+        "accept a redesigned page or a slower route as the new normal",
+        "engine.cli.mute",
+        ("accept shop.example", "accept payments"),
+        "add_accept_arguments",
+    ),
+    Command(
         "freeze",
         "stop all automatic fixes immediately; this works even if the agents are down",
         "engine.cli.freeze",
@@ -821,6 +828,7 @@ HEADINGS = {
         "maintenance",
         "mute",
         "unmute",
+        "accept",
         "freeze",
         "unfreeze",
     ),

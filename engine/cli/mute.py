@@ -1,4 +1,4 @@
-"""``mute`` and ``unmute``: silence a site, a service or a warning, and list what is silenced."""
+"""``mute``, ``unmute`` and ``accept``: silence a site, a service or a warning, or accept its change."""
 
 import argparse
 import json
@@ -8,6 +8,7 @@ from typing import TypeVar
 
 import msgspec
 
+from engine.checks.acceptance import ACCEPTANCE_S, ACCEPTED
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.engine_state import read_state
@@ -27,7 +28,7 @@ from engine.stream.service_names import row_named
 from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 from engine.telemetry.log_redaction import printable
 
-__all__ = ["add_arguments", "add_unmute_arguments", "run"]
+__all__ = ["add_accept_arguments", "add_arguments", "add_unmute_arguments", "run"]
 
 Row = TypeVar("Row", MuteRow, MuteTargetRow)
 
@@ -57,14 +58,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--reason", default="", metavar="TEXT", help="record why you mute it")
     parser.add_argument("--json", action="store_true", help="print the mutes as one JSON object")
     add_engine_arguments(parser)
-    parser.set_defaults(unmutes=False)
+    parser.set_defaults(send=None)
 
 
 def add_unmute_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``unmute``."""
     parser.add_argument("target", metavar="TARGET", help="unmute this site, service or id")
     add_engine_arguments(parser)
-    parser.set_defaults(unmutes=True, duration_s=0, reason="")
+    parser.set_defaults(send=_unmute, duration_s=0, reason="")
+
+
+def add_accept_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``accept``."""
+    parser.add_argument(
+        "target", metavar="TARGET", help="accept the pages and durations of this site or service"
+    )
+    add_engine_arguments(parser)
+    parser.set_defaults(send=_accept, duration_s=0, reason="")
 
 
 def run(args: argparse.Namespace) -> int:
@@ -80,7 +90,7 @@ def run(args: argparse.Namespace) -> int:
     if args.target is None and (args.duration_s or args.reason):
         raise CommandError("name the site, service or warning to mute", exit_code=2)
     where = select_engine(args)
-    command = _unmute if args.unmutes else _list if args.target is None else _mute
+    command = args.send or (_list if args.target is None else _mute)
     run_engine_request(lambda: command(where, args))
     return 0
 
@@ -160,12 +170,34 @@ def _print(rows: list[MuteRow], state: ScreenState, *, as_json: bool) -> None:
     print(printable("\n".join(lines)) or "Nothing is muted, and there are no known problems.")
 
 
-async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
+async def _muting_client(where: DataPaths | RemoteEngine) -> OperatorClient:
     client = OperatorClient(where)
     catalogue = (await fetch_config_status(client)).catalogue
     if not catalogue or not decode_catalogue(catalogue).allows(MuteStarted):
         raise CommandError(f"mutes need ledger format 5.1. Run: {COMMAND} admin upgrade")
-    state = await _state(where)
+    return client
+
+
+async def _accept(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
+    client, state = await _muting_client(where), await _state(where)
+    kinds = (MuteKind.SITE, MuteKind.SERVICE)
+    targets = {key: it for key, it in state.mute_targets.items() if it.kind in kinds}
+    row = _select(args.target, state, targets, "a site or a service")
+    until_ms = client.now_ms + 1_000 * ACCEPTANCE_S
+    await submit_and_wait(
+        client, lambda it: MuteStarted(it, row.target, until_ms, ACCEPTED), TIMEOUT_S
+    )
+    print(
+        printable(
+            f"The changed pages and slow routes of {labelled_mute(row, state).name} now count as "
+            f"normal, but its errors do not. It is muted for {ACCEPTANCE_S // 60} minutes, while "
+            "the checks learn that."
+        )
+    )
+
+
+async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
+    client, state = await _muting_client(where), await _state(where)
     row = _select(args.target, state, state.mute_targets, "a site, a service or a warning id")
     if row.needs_duration and not args.duration_s:
         raise CommandError("this warning can only be muted for a time. Add --for", exit_code=2)

@@ -305,12 +305,14 @@ def _walk_findings(walks: Sequence[Walk], known: Sequence[CheckFinding]) -> list
 
 
 def _with_verdicts(sites: Sequence[SiteHealth], walks: Sequence[Walk]) -> tuple[SiteHealth, ...]:
-    """Give each site that its probe has left undecided the state that its walk has found."""
-    states = {it.target: it.state for it in walks if it.is_site}
-    return tuple(
-        replace(it, state=states.get(it.name, it.state)) if it.state is Availability.UNKNOWN else it
-        for it in sites
-    )
+    """Give a site the state of its walk, if its probe has left it undecided or has missed a problem."""
+    by_site, found = {it.target: it for it in walks if it.is_site}, list[SiteHealth]()
+    for site in sites:
+        walk = by_site.get(site.name)
+        is_missed = site.state is Availability.UP and walk is not None and walk.cause is not None
+        is_open = is_missed or site.state is Availability.UNKNOWN
+        found.append(replace(site, state=walk.state) if walk is not None and is_open else site)
+    return tuple(found)
 
 
 def _unrequested(report: CheckReport) -> Iterator[CollectorStatus]:

@@ -83,8 +83,14 @@ def host_health(row: HostRow, state: ScreenState) -> Health:
 def measures_users(state: ScreenState) -> bool:
     """Check whether any probe or request count would show that user requests fail."""
     is_probed = any(it.health not in (None, Health.UNKNOWN) for it in state.links.values())
-    is_counted = any(it.rate or it.counts_requests for it in state.services.values())
-    return state.slo is not None or is_probed or is_counted
+    return state.slo is not None or is_probed or counts_requests(state)
+
+
+def counts_requests(state: ScreenState) -> bool:
+    """Check whether the requests of any service or site are counted. A probe tests only a few pages."""
+    return any(it.rate or it.counts_requests for it in state.services.values()) or any(
+        it.requests is not None for it in state.sites.values()
+    )
 
 
 def site_mute(state: ScreenState, site: SiteRow) -> MuteRow | None:

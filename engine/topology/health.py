@@ -27,7 +27,10 @@ class SiteHealth(MapPart, frozen=True):
     """When the site entered ``state``."""
     latency_ms: int | None = None
     availability_permille: int | None = None
-    """The share of the monitored time in the last 24 hours in which the site was up."""
+    """The share of the monitored time in the last 24 hours in which the site was up.
+
+    None unless its visitors' requests were counted.
+    """
     requests: int | None = None
     """The visitors' requests in the last five minutes. None if no log tells the sites apart."""
     failed: int = 0

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from engine.checks.evidence.model import ProcessState
 from engine.checks.model import CheckedObject
+from engine.checks.sites.browsing import ReplicaReply
 from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.targets import PageTarget
 from engine.topology.health import Availability
@@ -299,6 +300,10 @@ class System(Protocol):
 
     def request(self, page: PageTarget) -> Response:
         """Request a page from its proxy."""
+        ...
+
+    def replicas(self, page: PageTarget) -> Sequence[ReplicaReply]:
+        """Request a page from each of its route's replicas, if there are several."""
         ...
 
     def connect(self, caller: str, address: Address) -> int | None:

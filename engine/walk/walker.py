@@ -28,6 +28,7 @@ from engine.walk.model import (
     Walk,
     WalkedService,
 )
+from engine.walk.replicas import failing_replica
 from engine.walk.routes import ContainerRoutes
 from engine.walk.suspects import (
     fixed_error,
@@ -50,12 +51,14 @@ def walk_site(
     has_worked: bool = True,
     unreachable: Sequence[PageTarget] = (),
     is_down: bool = False,
+    working: Sequence[PageTarget] = (),
 ) -> Walk:
     """Follow the failure of ``page``, or else that of ``visits``, to its cause.
 
     The page is requested, unless ``served`` is the result of a probe that has just succeeded.
     ``has_worked`` is False if the page is not known to have existed. ``unreachable`` holds the
     backends to which the probes could not connect, and ``is_down`` is their verdict on the site.
+    ``working`` holds the pages that they have got.
     """
     response = system.request(page) if served is None else Response(served, {}, {})
     response = _as_failure(response) if is_down else response
@@ -122,8 +125,9 @@ def walk_site(
         return ended(
             Availability.DOWN if hidden.is_confirmed else Availability.UNKNOWN, summary, hidden
         )
-    state, summary = _behind_firewall(*_verdict(result, what, visits), firewall)
-    return ended(state, summary, firewall.cause or cause)
+    replica = failing_replica(working, system, inquiry)
+    state, summary = _behind_firewall(*_verdict(result, what, visits, replica), firewall)
+    return ended(state, summary, firewall.cause or replica or cause)
 
 
 def _entrance(routes: ContainerRoutes, system: System) -> FirewallTest:
@@ -146,9 +150,14 @@ def _as_failure(response: Response) -> Response:
 
 
 def _verdict(
-    result: ProbeResult, what: str, visits: FailedVisits | None
+    result: ProbeResult, what: str, visits: FailedVisits | None, replica: Cause | None
 ) -> tuple[Availability, str]:
-    """Return the state and the summary of a site behind which no test has failed."""
+    """Return the state and the summary of a site behind which at most a ``replica`` has failed."""
+    if replica is not None:
+        return (
+            Availability.UNKNOWN,
+            f"responds ({what}), but its replica {replica.object.name} fails",
+        )
     if visits is not None and visits.is_outage:
         failed = f"the last visits failed ({_described(visits)})"
         return Availability.UNKNOWN, f"responds ({what}), but {failed}"

@@ -6,7 +6,14 @@ from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
-from engine.checks.sites.error_pages import is_damaged, is_error_page, is_unfinished, page_text
+from engine.checks.sites.error_pages import (
+    is_damaged,
+    is_error_page,
+    is_installer,
+    is_setup_path,
+    is_unfinished,
+    page_text,
+)
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.page_shapes import PageChange, compare_shapes, shape_of
 from engine.checks.sites.targets import PageTarget
@@ -43,6 +50,14 @@ class Fetch(NamedTuple):
     """Whether it goes to an upstream, and not to the proxy."""
     is_optional: bool = False
     """Whether only an error would tell anything, so that it is not worth a long wait."""
+
+
+class ReplicaReply(NamedTuple):
+    """How one upstream has answered a request that did not pass the proxy."""
+
+    address: Address
+    status: int = 0
+    is_timeout: bool = False
 
 
 Send = Callable[[Fetch], PageReply]
@@ -133,6 +148,8 @@ def _next_hop(
         ):
             # The plain port of a site with TLS sends its visitors back to HTTPS.
             return to._replace(scheme="https") if site.is_tls else to
+        if is_setup_path(to.path):
+            return _unusable("a redirect to an installer")
         detail += " to a route that is not probed"
     is_from_proxy = route is None or not (route.kind is RouteKind.UPSTREAM or route.is_embedded)
     has_application = any(it.upstreams for it in site.routes)
@@ -152,7 +169,7 @@ def _judged(target: PageTarget, path: str, route: Route | None, reply: PageReply
     if status != HTTPStatus.OK:
         return ProbeResult(
             f"HTTP {status}",
-            is_failure=_is_server_error(status),
+            is_failure=is_server_error(status),
             is_complete=status < 400,
             is_missing=status in _REFUSALS,
             is_denied=status == HTTPStatus.FORBIDDEN,
@@ -168,8 +185,16 @@ def _judged(target: PageTarget, path: str, route: Route | None, reply: PageReply
     if "html" in kind and not reply.fault and is_damaged(reply.body, encoding):
         return ProbeResult("HTTP 200, but the response cannot be decompressed", is_failure=True)
     result = ProbeResult("HTTP 200", is_complete=True, is_unfinished=is_unfinished(text))
-    if not target.compares_content:
-        return result
+    return _compared(target, path, route, result, text, kind) if target.compares_content else result
+
+
+def _compared(
+    target: PageTarget, path: str, route: Route | None, result: ProbeResult, text: bytes, kind: str
+) -> ProbeResult:
+    """Judge the content of a page that has arrived whole. ``kind`` is its content type."""
+    is_static = route is not None and route.kind is RouteKind.FILES
+    if "html" in kind and not is_static and is_installer(text, path * (path != target.path)):
+        return ProbeResult("HTTP 200, but the page is an installer", is_failure=True)
     if not text.strip() and "html" in kind and target.reason is RequestTest.FRONT_PAGE:
         was_filled = target.usual is not None
         return ProbeResult("an empty page with HTTP 200", is_missing=was_filled)
@@ -177,13 +202,14 @@ def _judged(target: PageTarget, path: str, route: Route | None, reply: PageReply
     if usual is None or not (change := compare_shapes(usual, shape)):
         return result._replace(shape=shape)
     # A static file is what somebody has put there.
-    if change is PageChange.COLLAPSED and not (route and route.kind is RouteKind.FILES):
+    if change is PageChange.COLLAPSED and not is_static:
         detail = "HTTP 200, but much of the usual page is missing"
         return ProbeResult(detail, is_failure=True, shape=shape, change=change)
     return result._replace(detail="HTTP 200, but not the usual page", shape=shape, change=change)
 
 
-def _is_server_error(status: int) -> bool:
+def is_server_error(status: int) -> bool:
+    """Check for a status that shows a fault of the server, and that no client can provoke."""
     return status >= 500 and status not in (501, 505)
 
 
@@ -235,7 +261,7 @@ def _verified(
     shown = ProbeResult(f"HTTP {result.status}", status=result.status, hops=result.hops)
     reply = _ask_upstreams(url, route, send, is_optional=not is_hidden)
     is_timeout = is_hidden and reply.fault is ExchangeFault.TIMEOUT
-    if is_timeout or _is_server_error(reply.status):
+    if is_timeout or is_server_error(reply.status):
         answer = "does not respond" if is_timeout else f"answers HTTP {reply.status}"
         # The application may need a header that the proxy adds, such as the user's name.
         is_certain = is_timeout or (route.is_cached and not route.needs_login)
@@ -258,20 +284,26 @@ def _verified(
 
 def _ask_upstreams(url: SplitResult, route: Route, send: Send, *, is_optional: bool) -> PageReply:
     """Return an upstream's best reply for its health check or the page, or an empty one."""
-    path, reply = _encoded(url), PageReply()
+    fetches, reply = direct_fetches(url, route), PageReply()
+    for fetch in fetches[:MAX_ASKED_UPSTREAMS]:
+        reply = send(fetch._replace(is_optional=is_optional))
+        if reply.status and not is_server_error(reply.status):
+            return reply
+    return reply if len(fetches) <= MAX_ASKED_UPSTREAMS else PageReply()
+
+
+def direct_fetches(url: SplitResult, route: Route) -> list[Fetch]:
+    """Return a request to each upstream for its health check or the page, if its path there is known."""
+    path = _encoded(url)
     if route.upstream_path:
         is_mounted = url.path == route.path and re.fullmatch(r"[\w/.-]*/", route.upstream_path)
         path = route.upstream_path if is_mounted else ""
     path = route.health_path or path
     if not path or route.inner_proxy or route.protocol not in ("http", "https"):
-        return reply
+        return []
     name = (url.hostname or "") if route.protocol == "https" else ""
-    headers, upstreams = _headers(url, {}, is_forwarded=True), own_upstreams(route)
+    headers = _headers(url, {}, is_forwarded=True)
     # An application may fail without the headers that its proxy always adds.
     headers += (("X-Real-IP", "127.0.0.1"), ("X-Forwarded-For", "127.0.0.1"))
     headers += (("X-Forwarded-Host", url.netloc.rpartition("@")[2]),)
-    for address in upstreams[:MAX_ASKED_UPSTREAMS]:
-        reply = send(Fetch(address, path, headers, name, True, is_optional))
-        if reply.status and not _is_server_error(reply.status):
-            return reply
-    return reply if len(upstreams) <= MAX_ASKED_UPSTREAMS else PageReply()
+    return [Fetch(it, path, headers, name, is_direct=True) for it in own_upstreams(route)]

@@ -10,6 +10,7 @@ from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
+from engine.checks.acceptance import Acceptance
 from engine.checks.collector import (
     CheckContext,
     CheckUnavailableError,
@@ -112,6 +113,8 @@ class ProbedSite(NamedTuple):
     """The paths that work."""
     proven_ms: Mapping[str, int] = {}
     """When each of these paths worked, or 0 if its probe does not take a visitor's way."""
+    working: tuple[PageTarget, ...] = ()
+    """The pages of these paths."""
 
 
 class SiteCollector(Collector):
@@ -159,6 +162,7 @@ class SiteCollector(Collector):
         self._added_ms: dict[str, int] = {}
         """When each site joined the map, or 0 if it was there at the start."""
         self._started_ms = 0
+        self._accepted = frozenset[Acceptance]()
 
     @cached_property
     def _memory(self) -> ProbeMemory:
@@ -180,6 +184,7 @@ class SiteCollector(Collector):
             raise CheckUnavailableError("the map of this machine has not been read")
         if self._read_visits(context) or context.system_map is not self._map:
             self._follow(context)
+        self._accept(context)
         pids = {it.name: it.pids for it in context.services}
         deadline_s = clock.monotonic_s() + (self._probe_timeout_s if context.once else 0)
         while True:
@@ -206,6 +211,15 @@ class SiteCollector(Collector):
             unavailable=tuple(self._unavailable(context)),
             sites=tuple(self._with_doubts(sites)),
         )
+
+    def _accept(self, context: CheckContext) -> None:
+        """Make the current pages of each newly accepted site the usual ones, and probe them again."""
+        for site, pages in self._pages.items():
+            if any(it.covers(site.name, site.callees) for it in context.accepted - self._accepted):
+                for page in pages:
+                    self._memory.probes[page.key].accept()
+                    self._events.pop(page.key, None)
+        self._accepted = context.accepted
 
     def close(self) -> None:
         """Store the uptime."""
@@ -440,6 +454,7 @@ class SiteCollector(Collector):
             tuple(it for it, past in pages if it.is_connection and past.is_down),
             tuple(it.path for it, past in pages if past.result and past.result.is_complete),
             {it.path: proven_ms(it, past) for it, past in requested},
+            tuple(it for it, past in requested if past.result and past.result.is_complete),
         )
 
     def _health(self, site: Site, context: CheckContext) -> SiteHealth:
@@ -459,6 +474,7 @@ class SiteCollector(Collector):
             uptime.at_ms = context.now_ms
         counts = self._traffic.site_requests if self._traffic and not self._are_logs_late else {}
         requests, failed = counts.get(site.name, (None, 0))
+        uptime.count(context.now_ms, requests, failed)
         permille = uptime.permille if is_known else None
         return replace(health, availability_permille=permille, requests=requests, failed=failed)
 

@@ -25,6 +25,19 @@ _BARE_ERROR = re.compile(
 """A database driver's error or a traceback, without any page around it."""
 
 
+_SETUP = r"(?:install(?:er|ation)?|set-?up|wizard|first-?run)"
+_SETUP_PATH = re.compile(rf"(?i)/(?:[a-z]+[_-]{_SETUP}|{_SETUP}(?:[_-][a-z]+)?)(?:[/.]|$)")
+_SETUP_TITLE = re.compile(rf"<title>[^<]{{0,200}}\b{_SETUP}\b".encode())
+_SCRIPT_PATH = re.compile(r"(?i)\.(?:php|aspx?|jsp|cgi)$")
+_POST_FORM = re.compile(rb"""<form\b[^<>]{0,500}\bmethod=["']?post""")
+_DATABASE_FIELD = re.compile(
+    rb"""<(?:input|select)\b[^<>]{0,300}\bname=["']?[\w\[]{0,20}(?:db|database)[_\[\]-]{0,2}(host|name|user|pass|type)"""
+)
+_PASSWORD_FIELD = re.compile(rb"""<input\b[^<>]{0,300}\b(?:type|name)=["']?\w{0,20}passw""")
+MAX_INSTALLER_LINKS = 8
+"""A manual's page about installing has the manual's navigation, and an installer has none."""
+
+
 def page_text(body: bytes, encoding: str) -> bytes:
     """Return a response's body without compression and in lower case, or nothing if it is invalid."""
     try:
@@ -76,3 +89,28 @@ def is_error_page(body: bytes, content_type: str) -> bool:
     has_begun = b"</title>" in before or found.re is _FATAL_END
     is_cut_off = has_begun and b"</html>" not in before
     return is_cut_off and b"</script>" not in end[found.end() :]
+
+
+def is_setup_path(path: str) -> bool:
+    """Check whether ``path`` has a name that installers use."""
+    return bool(_SETUP_PATH.search(path))
+
+
+def is_installer(body: bytes, redirected_to: str) -> bool:
+    """Check whether a ``page_text`` sets up a new installation, as an application without its data does.
+
+    ``redirected_to`` is the page's path if a redirect has led to it, and otherwise empty.
+    """
+    if body.count(b"<a ") > MAX_INSTALLER_LINKS:
+        return bool(_SETUP_TITLE.search(body)) and _asks_for_database(body)
+    has_form = bool(_POST_FORM.search(body))
+    if is_setup_path(redirected_to):
+        return has_form or bool(_SCRIPT_PATH.search(redirected_to)) or b"<script" in body
+    has_title = bool(_SETUP_TITLE.search(body))
+    return (
+        has_form and (has_title or _asks_for_database(body)) and bool(_PASSWORD_FIELD.search(body))
+    )
+
+
+def _asks_for_database(body: bytes) -> bool:
+    return len(set(_DATABASE_FIELD.findall(body))) > 1

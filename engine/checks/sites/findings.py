@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from engine.checks.acceptance import how_to_accept
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_CHANGED, SITE_DOWN, SITE_REMOVED
 from engine.checks.sites.history import ProbeHistory, ProbeMemory, ProbeResult
@@ -123,6 +124,7 @@ def site_health(site: Site, pages: Sequence[Page], *, once: bool = False) -> Sit
         for it, past in pages
         if past.is_down and past.result and it != target
     ]
+    others += ["; the newest probe has failed"] if history.contrary and not history.is_down else []
     others += [f"; {site.port_problem}"] if site.port_state is PortState.WITHDRAWN else []
     is_proven = result.is_complete and not (others or result.change)
     state = Availability.UP if is_proven else Availability.UNKNOWN
@@ -175,7 +177,8 @@ def site_finding(
         check=SITE_DOWN.id,
         severity=_severity(history, once=once),
         object=CheckedObject("site", site.name),
-        summary=f"{site.name} is down ({request}: {result.detail}{origin}).",
+        summary=f"{site.name} is down ({request}: {result.detail}{origin})."
+        + (how_to_accept(site.name) if result.change else ""),
         past_summary=f"{site.name} was down ({request}: {result.detail}{origin}).",
         next_command=shlex.join(command),
         service=backends[0] if len(backends) == 1 else "" if site.is_ingress else site.proxy,
@@ -213,11 +216,12 @@ def site_warnings(pages: Sequence[Page], *, once: bool) -> Iterator[CheckFinding
         )
     has_changed = result.change and (once or history.probed_ms > history.changed_ms > 0)
     if has_changed or (result.is_unusable and once and not failing):
+        hint = how_to_accept(target.site.name) if has_changed else ""
         yield replace(
             site_finding(target, history, result, once=once),
             check=(SITE_CHANGED if has_changed else SITE_DOWN).id,
             severity=FindingSeverity.WARNING,
-            summary=f"{target.site.name} may be broken (GET {target.path}: {result.detail}).",
+            summary=f"{target.site.name} may be broken (GET {target.path}: {result.detail}).{hint}",
             past_summary="",
             since_ms=0,
         )

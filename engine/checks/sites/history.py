@@ -18,8 +18,6 @@ MAX_GAP_MS = 120_000
 HOUR_MS = 3_600_000
 REDIRECT_LOOP = "a redirect loop"
 MAX_DEPARTED, DEPARTED_KEPT_MS = 256, 7 * 24 * HOUR_MS
-RELEARN_MS, RELEARN_COLLAPSED_MS = 900_000, 24 * HOUR_MS
-"""After this time, a page that has changed, or that has collapsed, is the usual one."""
 
 
 class ProbeResult(NamedTuple):
@@ -71,6 +69,8 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
     usual: PageShape | None = None
     changed_ms: int = 0
     """Since when the page has differed from ``usual``."""
+    unusual: PageShape | None = None
+    """The newest page, while it differs. Only a person can make it the usual one."""
 
     def add(self, result: ProbeResult, now_ms: int, *, is_certain: bool, is_proof: bool) -> None:
         """Record a result.
@@ -108,12 +108,15 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
     def _learn(self, result: ProbeResult, now_ms: int, *, is_proof: bool) -> None:
         if result.shape is None or not (is_proof or self.has_worked):
             return
-        if not result.change:
-            self.usual, self.changed_ms = updated_shape(self.usual, result.shape), 0
-            return
-        self.changed_ms = self.changed_ms or now_ms
-        if now_ms - self.changed_ms >= (RELEARN_COLLAPSED_MS if result.is_failure else RELEARN_MS):
-            self.usual, self.changed_ms = result.shape, 0
+        if result.change:
+            self.unusual, self.changed_ms = result.shape, self.changed_ms or now_ms
+        else:
+            self.usual = updated_shape(self.usual, result.shape)
+            self.unusual, self.changed_ms = None, 0
+
+    def accept(self) -> None:
+        """Make the page that differs from the usual one the usual one."""
+        self.usual, self.unusual, self.changed_ms = self.unusual or self.usual, None, 0
 
     @property
     def is_known_problem(self) -> bool:
@@ -138,6 +141,15 @@ class Uptime(msgspec.Struct, omit_defaults=True):
 
     hours: dict[int, tuple[int, int]] = {}
     at_ms: int = 0
+    counted_ms: int = 0
+    """When a log last showed visitors' requests."""
+    failed_ms: int = 0
+    """When it last showed that one had failed."""
+
+    def count(self, now_ms: int, requests: int | None, failed: int) -> None:
+        """Note the visitors' recent requests."""
+        self.counted_ms = now_ms if requests else self.counted_ms
+        self.failed_ms = now_ms if failed else self.failed_ms
 
     def add(self, now_ms: int, *, is_up: bool) -> None:
         """Count the time since the last call."""
@@ -150,8 +162,12 @@ class Uptime(msgspec.Struct, omit_defaults=True):
 
     @property
     def permille(self) -> int | None:
-        total_ms = sum(it[1] for it in self.hours.values())
-        return 1_000 * sum(it[0] for it in self.hours.values()) // total_ms if total_ms else None
+        """The availability, or None without counted requests, because a probe tests only a few pages."""
+        total_ms, since_ms = sum(it[1] for it in self.hours.values()), self.at_ms - 24 * HOUR_MS
+        if not total_ms or self.counted_ms <= max(0, since_ms):
+            return None
+        highest = 999 if self.failed_ms > max(0, since_ms) else 1_000
+        return min(highest, 1_000 * sum(it[0] for it in self.hours.values()) // total_ms)
 
 
 class ProbeMemory(msgspec.Struct, omit_defaults=True):

@@ -7,8 +7,6 @@ from engine.checks.sites.browsing import not_checked
 from engine.checks.sites.findings import Page
 from engine.checks.sites.history import (
     HOUR_MS,
-    RELEARN_COLLAPSED_MS,
-    RELEARN_MS,
     ProbeHistory,
     ProbeResult,
 )
@@ -24,6 +22,15 @@ VISITED_FOR_MS = 72 * HOUR_MS
 """A page is probed for this long after its last visit, which covers a weekend."""
 MAX_CANDIDATES = 16
 LOG_DELAY_MS = 3_000
+UNSERVED_FOR_MS = 900_000
+"""A page that the probe has not got for this long is no longer probed."""
+_VIEW_NAMES = """about api app archive article articles blog calendar catalog catalogue categories
+category contact dashboard docs documentation events explore faq features forum gallery help home
+imprint index issues items library login main_page menu news overview page pages posts pricing
+privacy product products profile projects search services shop signin store support tags team teams
+terms topics webmail wiki"""
+_VIEWS = frozenset(_VIEW_NAMES.split())
+"""The conventional names of pages that only show something. Any other page may act on a GET."""
 _ERROR_CHECKS = (ROUTE_ERRORS.id, SITE_ERRORS.id, UPSTREAM_ERRORS.id)
 
 
@@ -40,11 +47,16 @@ def visited_paths(
         past = histories.get(f"{site.name}{path}") or ProbeHistory()
         # It may need a login, or have been deleted.
         is_useless = past.result and not (past.is_down or past.result.is_complete)
-        if is_useless and path != "/" and past.probed_ms - past.served_ms > RELEARN_MS:
+        if is_useless and path != "/" and past.probed_ms - past.served_ms > UNSERVED_FOR_MS:
             continue
-        if now_ms - visited_ms < VISITED_FOR_MS:
+        if now_ms - visited_ms < VISITED_FOR_MS and is_view(path):
             found[path] = visited_ms
     return dict(list(found.items())[:MAX_CANDIDATES])
+
+
+def is_view(path: str) -> bool:
+    """Check whether each segment of ``path`` has the conventional name of a page without effects."""
+    return all(it.partition(".")[0] in _VIEWS for it in path.lower().split("/") if it)
 
 
 def weighed(
@@ -74,10 +86,8 @@ def _without_refusal(
 ) -> ProbeResult:
     """Excuse a page that may have been deleted, unless the front page has been replaced too."""
     is_replaced = front.result is not None and front.result.change is PageChange.REPLACED
-    # The new front page soon becomes the usual one, which does not end the outage.
     was_lost = history.is_down and history.result and history.result.change is PageChange.REPLACED
-    is_recent = history.probed_ms - history.since_ms < RELEARN_COLLAPSED_MS
-    if result.is_missing and ((is_refused and is_replaced) or (was_lost and is_recent)):
+    if result.is_missing and is_replaced and (is_refused or was_lost):
         detail = f"{result.detail}, and the front page has been replaced"
         return result._replace(detail=detail, change=PageChange.REPLACED)
     if result.is_missing and history.is_down:

@@ -16,7 +16,7 @@ MAX_DAYS = 366
 MAX_LISTED = 300
 """Maximum number of listed incidents. The figures count all of them."""
 _BY_PROBE = "Availability is the share of time in which the SLO probe succeeded."
-_NOT_MEASURED = "Availability is not measured, because there is no probe and no request count."
+_NOT_MEASURED = "Availability is not measured, because no requests are counted."
 _BY_INCIDENTS = (
     "Availability is the share of time without an incident in which probes or user requests "
     "failed, since Incident Commander first started. If it was stopped later, that time counts as "
@@ -81,13 +81,15 @@ def reliability(
 
 
 def without_availability(history: IncidentHistory) -> IncidentHistory:
-    """Return ``history`` for a fleet in which nothing would show that user requests fail.
+    """Return ``history`` for a fleet whose requests are not counted, so that nothing proves 100 %.
 
     An availability below 100 % was measured at some time, and is kept.
     """
+    days = tuple(
+        replace(it, availability=None) if it.availability == 1 else it for it in history.days
+    )
     if history.availability != 1:
-        return history
-    days = tuple(replace(it, availability=None) for it in history.days)
+        return replace(history, days=days)
     return replace(history, days=days, availability=None, method=_NOT_MEASURED)
 
 

@@ -28,6 +28,7 @@ from engine.changes.store.change_log import (
 )
 from engine.changes.tracker import object_ref
 from engine.changes.verdicts.ids import Reason, has_worked
+from engine.checks.acceptance import ACCEPTED, Acceptance
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange
@@ -53,6 +54,7 @@ from engine.core.types import (
 from engine.remediation.resources.bindings import on_this_machine
 from engine.server.delivery.change_delivery import (
     ENGINE_SUBJECT,
+    Acceptances,
     AnnouncedChange,
     BatchReceipt,
     HealthyStates,
@@ -162,6 +164,8 @@ class ChangeIntake:
             self._write(partial(self._store_agreed, agreed, at_ms))
         if any(isinstance(it.operation, StepExecuted | UndoStepExecuted) for it in events):
             self._write(self._store_rollbacks)
+        if self._acceptances():
+            self._wake.set()
 
     async def run(self, bus: Bus) -> None:
         """Write the change log and exchange messages with the machines, until cancelled."""
@@ -171,6 +175,7 @@ class ChangeIntake:
             for agreed in changes:
                 self._write(partial(self._store_agreed, agreed, self._clock.unix_ms()))
         sent: dict[str, Digest] = {}
+        accepted = frozenset[Acceptance]()
         while True:
             self._wake.clear()
             self.flush()
@@ -180,8 +185,12 @@ class ChangeIntake:
                 await bus.publish(ENGINE_SUBJECT, encode(AnnouncedChange(change)))
             if (healthy := self._healthy_states()) != sent:
                 await bus.publish(ENGINE_SUBJECT, encode(HealthyStates(sent := healthy)))
+            # They are repeated while their mutes last, because a machine may miss a message.
+            earlier, accepted = accepted, self._acceptances()
+            if accepted or earlier:
+                await bus.publish(ENGINE_SUBJECT, msgspec.msgpack.encode(Acceptances(accepted)))
             try:
-                is_waiting = self._writes or self._announced
+                is_waiting = self._writes or self._announced or accepted
                 async with asyncio.timeout(RETRY_INTERVAL_S if is_waiting else IDLE_INTERVAL_S):
                     await self._wake.wait()
             except TimeoutError:
@@ -337,6 +346,10 @@ class ChangeIntake:
             elif now_ms - change.record.at_ms > ANNOUNCE_FOR_MS:
                 self._write(partial(_add_unmeasured, self._announced.pop(key), now_ms))
         return tuple(self._announced.values())
+
+    def _acceptances(self) -> frozenset[Acceptance]:
+        mutes = self._machine.mutes.items()
+        return frozenset(Acceptance(key, it.entry) for key, it in mutes if it.reason == ACCEPTED)
 
     def _healthy_states(self) -> dict[str, Digest]:
         changes = (it for each in self._machine.service_changes.values() for it in each)

@@ -64,12 +64,14 @@ async def run_changes(
 
     The changes of the discovered workloads of ``fleet`` are recorded too.
     """
+    sender = sender or ChangeSender()
+    if checks is not None:
+        checks.accepted = lambda: sender.accepted
     if not records_changes(settings):
         # Copies that contain secrets must not outlive the feature.
         shutil.rmtree(paths.saved_states, ignore_errors=True)
         yield None
         return
-    sender = sender or ChangeSender()
     services = partial(service_targets, manifest_of(paths, fleet), settings, processes_of)
     bindings = on_this_machine(settings.resources)
     observers = list(machine_observers(settings, bindings, paths, revision_of, sender.trusted))

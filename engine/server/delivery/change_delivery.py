@@ -11,6 +11,7 @@ import msgspec
 
 from engine.changes.machine.subjects import HOST
 from engine.changes.model import Change
+from engine.checks.acceptance import Acceptance
 from engine.core.codec import digest_of, encode
 from engine.core.interfaces import Bus
 from engine.core.process.daemon_thread import run_in_daemon_thread
@@ -27,6 +28,8 @@ ENGINE_SUBJECT = "changelog.engine"
 MAX_BATCH_BYTES = 256 << 10
 """Well below the bus's limit for one message."""
 RESEND_INTERVAL_S = 5.0
+RESCAN_TIMEOUT_S = 7.0
+"""Argo Rollouts and Flagger wait 10 s for a verdict."""
 
 
 class BatchReceipt(msgspec.Struct, frozen=True, tag="receipt"):
@@ -39,6 +42,12 @@ class HealthyStates(msgspec.Struct, frozen=True, tag="healthy"):
     """The last state of each service that the agents have judged healthy. It must stay restorable."""
 
     states: dict[str, Digest]
+
+
+class Acceptances(msgspec.Struct, frozen=True, tag="accepted"):
+    """What people have just accepted as normal. Each machine passes it to its checks."""
+
+    accepted: frozenset[Acceptance]
 
 
 class AnnouncedChange(msgspec.Struct, frozen=True, tag="announced"):
@@ -62,6 +71,7 @@ class ChangeSender:
         """Set while the machine's changes are recorded."""
         self.current_fleet: Callable[[], Manifest | None] = lambda: None
         """Returns the fleet with its newest automation modes, whose change restarts no recorder."""
+        self.accepted = frozenset[Acceptance]()
         self._listing = asyncio.Lock()
 
     def trusted(self) -> set[str]:
@@ -86,8 +96,29 @@ class ChangeSender:
         async with self._listing:
             return as_answer(await run_in_daemon_thread(list_items, parts, redact_configuration))
 
+    async def rescan(self, service: str) -> Diagnostics:
+        """Read the parts of ``service`` now, and return once the engine has stored their changes.
+
+        Raises:
+            QueryFailed: A part cannot be read, or the engine does not confirm the changes.
+        """
+        if (recorder := self.recorder) is not None:
+            try:
+                async with asyncio.timeout(RESCAN_TIMEOUT_S):
+                    await recorder.current(service)
+                    while recorder.stored.undelivered(MAX_BATCH_BYTES)[1]:  # noqa: ASYNC110
+                        await asyncio.sleep(0.1)
+            except OSError as error:
+                raise QueryFailed(str(error) or "the changes were not read in time") from None
+        return Diagnostics()
+
+    def _receive_acceptances(self, _subject: str, payload: bytes) -> None:
+        with suppress(msgspec.DecodeError):
+            self.accepted = msgspec.msgpack.decode(payload, type=Acceptances).accepted
+
     async def run(self, bus: Bus, author: str) -> None:
         """Send the undelivered changes and apply the engine's messages, until cancelled."""
+        await bus.subscribe(ENGINE_SUBJECT, self._receive_acceptances)
         if (recorder := self.recorder) is None:
             return
         stored, wake = recorder.stored, asyncio.Event()

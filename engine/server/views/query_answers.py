@@ -40,7 +40,7 @@ from engine.stream.queries import (
     ServiceDetails,
     ServiceQuery,
 )
-from engine.stream.service_status import measures_users
+from engine.stream.service_status import counts_requests
 from engine.telemetry.sliding_window import SlidingWindow
 
 LEDGER_ANSWER_VALID_MS = 60_000
@@ -167,7 +167,7 @@ class EngineQueries:
         """Return past incidents, with the mean time to recovery and the availability."""
         work = partial(self._stored.history, query, self._clock.unix_ms())
         history, state = await self._read_ledger(query, work), self._screen.published
-        return history if state.sites or measures_users(state) else without_availability(history)
+        return history if counts_requests(state) else without_availability(history)
 
     async def incident(self, query: IncidentQuery) -> IncidentDetails:
         """Return an open or closed incident."""

@@ -179,6 +179,7 @@ class _Machine:
             served,
             has_worked=has_worked,
             unreachable=probed.unreachable,
+            working=probed.working,
             is_down=known.state is Availability.DOWN,
         )
         if served and walk.state is Availability.DOWN and not probed.unreachable:

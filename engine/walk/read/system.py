@@ -19,9 +19,10 @@ from engine.checks.host.read import proc
 from engine.checks.mapping.read.services import MAX_PROXY_PROCESSES, SocketSample
 from engine.checks.mapping.read.settings import read_hosts_file
 from engine.checks.model import CheckedObject
+from engine.checks.sites.browsing import ReplicaReply
 from engine.checks.sites.catalogue import BLOCKED_CONNECTION
 from engine.checks.sites.history import ProbeResult
-from engine.checks.sites.read.probes import probe_page
+from engine.checks.sites.read.probes import probe_page, probe_replicas
 from engine.checks.sites.targets import PageTarget
 from engine.core.net.host_names import is_address
 from engine.host import clock
@@ -38,7 +39,7 @@ from engine.host.processes import (
     root_of,
 )
 from engine.host.procfs import read_process_stat, ticks_per_second
-from engine.host.readings import as_strand, reading
+from engine.host.readings import NotRecordedError, as_strand, reading
 from engine.host.users import User, process_user
 from engine.telemetry.log_redaction import redact_example
 from engine.topology.model import Site
@@ -130,6 +131,12 @@ class LocalSystem:
             for name, found in self._logs.since(names, sizes, since_s).items()
         }
         return Response(result, lines, processes, [it for it in listeners if it.port in new])
+
+    def replicas(self, page: PageTarget) -> Sequence[ReplicaReply]:
+        """Request a page from each of its route's replicas, if there are several."""
+        with suppress(NotRecordedError):
+            return probe_replicas(page, self._pid(page.site.proxy))
+        return ()
 
     def connect(self, caller: str, address: Address) -> int | None:
         """Connect as ``caller``, and send nothing. Return 0, the error number, or None."""

@@ -4,10 +4,19 @@ import errno
 import os
 import socket
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from contextvars import copy_context
+from urllib.parse import urlsplit
 
 from engine.checks.mapping.read.settings import read_hosts_file
-from engine.checks.sites.browsing import Fetch, not_checked, visit_page
+from engine.checks.sites.browsing import (
+    Fetch,
+    ReplicaReply,
+    direct_fetches,
+    not_checked,
+    visit_page,
+)
 from engine.checks.sites.error_pages import MAX_BODY_BYTES
 from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.targets import GREETING_PORTS, PageTarget, PortTarget
@@ -66,6 +75,32 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
     return result._replace(latency_ms=round(1_000 * (ended_s - began_s)))
 
 
+@reading("test.replicas", key=lambda target, *_: target.key, is_optional=True)
+def probe_replicas(target: PageTarget, network_pid: int, /) -> list[ReplicaReply]:
+    """Request a page from each replica behind its route, all at once. A single replica gets no request."""
+    fetches = direct_fetches(urlsplit(target.url), target.route) if target.route else []
+    replicas: list[Fetch] = []
+    for fetch in fetches[:MAX_UPSTREAMS]:
+        # The name of a scaled container has an address for each replica.
+        hosts = [it.host for it in _endpoints(fetch.address, network_pid, MAX_UPSTREAMS)]
+        hosts = [it for it in hosts if ":" not in it]
+        each = [Address(it, fetch.address.port) for it in hosts] if hosts[1:] else [fetch.address]
+        replicas += (fetch._replace(address=it) for it in each)
+
+    def request(fetch: Fetch) -> ReplicaReply:
+        with suppress(OSError):  # Only the proxy's user may have access to a socket.
+            reply = _send(target, fetch, network_pid, TIMEOUT_S)
+            is_late = reply.is_connected and reply.fault is ExchangeFault.TIMEOUT
+            return ReplicaReply(fetch.address, reply.status, is_late and not reply.status)
+        return ReplicaReply(fetch.address)
+
+    if len(replicas) < 2:
+        return []
+    with ThreadPoolExecutor(MAX_UPSTREAMS) as pool:
+        sent = [pool.submit(copy_context().run, request, it) for it in replicas[:MAX_UPSTREAMS]]
+        return [it.result() for it in sent]
+
+
 def _send(target: PageTarget, fetch: Fetch, network_pid: int, timeout_s: float) -> PageReply:
     reply = PageReply(error="host name not resolved", is_connected=False)
     has_preamble = target.site.has_proxy_protocol and not fetch.is_direct
@@ -86,7 +121,7 @@ def _send(target: PageTarget, fetch: Fetch, network_pid: int, timeout_s: float) 
     return reply
 
 
-def _endpoints(address: Address, pid: int) -> list[Endpoint]:
+def _endpoints(address: Address, pid: int, limit: int = MAX_HOSTS) -> list[Endpoint]:
     """Return where process ``pid`` reaches ``address``, or nothing if that is not known."""
     if address.path:
         return [Endpoint(path=address.path, network_pid=pid)] * address.path.startswith("/")
@@ -103,7 +138,7 @@ def _endpoints(address: Address, pid: int) -> list[Endpoint]:
         elif not hosts and "." not in address.host:
             with suppress(OSError):
                 hosts = HOST.resolver_of(pid, None).resolve(address.host, LOOKUP_S).addresses
-    return [Endpoint(host=it, port=address.port, network_pid=pid) for it in hosts[:MAX_HOSTS]]
+    return [Endpoint(host=it, port=address.port, network_pid=pid) for it in hosts[:limit]]
 
 
 def _connection_error(address: Address, pid: int) -> int | None:

@@ -23,7 +23,7 @@ APACHE = (
 DefaultRuntimeDir DIR\nCustomLog DIR/access "%U %>s"
 <FilesMatch \\.php$>\nSetHandler proxy:unix:DIR/php.sock|fcgi://localhost\n</FilesMatch>
 <VirtualHost *:PORT>\nServerName a.test\nDocumentRoot DIR/www
-ScriptAlias /app DIR/app.cgi\nScriptAlias /unused DIR/unused.cgi\n</VirtualHost>"""
+ScriptAlias /app DIR/app.cgi\nScriptAlias /wiki DIR/wiki.cgi\n</VirtualHost>"""
 )
 
 
@@ -38,7 +38,7 @@ def server():
     with tempfile.TemporaryDirectory() as name:
         found = Server(directory := Path(name))
         found.visits.common_pages = {
-            "a.test": [VisitedPage(it, found.now_ms) for it in ("/app", "/unused")]
+            "a.test": [VisitedPage(it, found.now_ms) for it in ("/app", "/wiki")]
         }
         (directory / "www").mkdir()
         (directory / "www/index.html").write_text("hello")
@@ -77,6 +77,6 @@ def test_a_site_is_down_while_its_mounted_application_fails(server):
 
 
 def test_a_mount_that_has_never_served_a_page_is_no_outage(server):
-    wait_until(lambda: server.step(30_000) and requests(server, "/unused 500") > 4)
+    wait_until(lambda: server.step(30_000) and requests(server, "/wiki 500") > 4)
 
     assert (server.step(0), server.result.findings) == ({"a.test": "up"}, ())

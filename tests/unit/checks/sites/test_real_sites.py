@@ -144,7 +144,7 @@ def test_a_failure_behind_a_redirect_names_the_site_and_its_backend_until_it_rec
     )
     (server.directory / "broken").unlink()
     wait_until(lambda: not server.critical())
-    assert 0 < server.result.sites[0].availability_permille < 1_000
+    assert server.result.sites[0].availability_permille is None  # No log counts its requests.
 
 
 def test_a_page_that_becomes_forbidden_is_the_fault_of_the_proxy(server):

@@ -12,6 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from msgspec.structs import replace
 
+from engine.checks.acceptance import Acceptance
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.mapping.collectors import MapCollector
 from engine.checks.model import CheckReport, FindingSeverity
@@ -66,6 +67,8 @@ class Application(ThreadingHTTPServer):
 
 
 class Server:
+    accepted = frozenset()
+
     def __init__(self, directory, stack):
         self.directory, self.stack, self.now_ms = directory, stack, int(1_000 * time.time())
         self.app, self.other = (stack.enter_context(closing(Application())) for _ in range(2))
@@ -99,6 +102,7 @@ class Server:
         self.now_ms += ms
         services = (ServiceTarget(name="nginx", pids=(self.nginx.pid,)),)
         context = CheckContext(now_ms=self.now_ms, services=services, once=bool(probes))
+        context = replace(context, accepted=self.accepted)
         self.map = self.mapper.collect(context).system_map
         self.logs.collect(context := replace(context, system_map=self.map))
         self.result = (probes or self.probes).collect(context)
@@ -109,13 +113,17 @@ class Server:
         return self.result.findings
 
     def inspect(self, *settings):
+        walk, health = self.walked(*settings), self.result.sites[0]
+        assert (walk.state == "up") is (health.state == "up")
+        return health
+
+    def walked(self, *settings):
         probes = SiteCollector(settings, None, self.logs, None, 60, self.logs, self.directory)
         health = self.step(0, probes)
         report = CheckReport(at_ms=self.now_ms, system_map=self.map, sites=(health,))
         services = {"nginx": WalkedService(name="nginx", pids=(self.nginx.pid,))}
         [self.walk] = run_walks(health.name, services, report, settings, collectors=[probes])
-        assert (self.walk.state == "up") is (health.state == "up")
-        return health
+        return self.walk
 
 
 @pytest.fixture
@@ -150,11 +158,24 @@ def test_only_permitted_pages_are_requested(server, rules, expected):
     assert server.other.probed == expected
 
 
-@pytest.mark.parametrize(("network", "expected"), [("192.0.2", {"/b/"}), ("10.0.0", set())])
-def test_a_page_is_requested_once_outside_visitors_get_it(server, network, expected):
-    server.start(FRONT + "location /b/ { proxy_pass OTHER; }").visit("/b/", network)
+@pytest.mark.parametrize(
+    ("path", "network", "is_requested"),
+    [("/news/", "192.0.2", True), ("/news/", "10.0.0", False), ("/next-number/", "192.0.2", False)],
+)
+def test_a_page_is_requested_if_outside_visitors_get_it_and_it_is_known_to_be_a_view(
+    server, path, network, is_requested
+):
+    server.start(FRONT + f"location {path} {{ proxy_pass OTHER; }}").visit(path, network)
     server.inspect()
-    assert server.other.probed == expected
+    assert server.other.probed == ({path} if is_requested else set())
+
+
+@pytest.mark.parametrize("path", ["/vote", "/blog/like", "/cron.php", "/logout"])
+def test_a_popular_page_that_may_act_is_never_requested(server, path):
+    server.start().visit(path)
+    server.until("up")
+    server.inspect()
+    assert server.app.probed == {"/"}
 
 
 def test_the_user_may_name_a_private_page_and_learns_of_a_name_without_a_site(server):
@@ -252,13 +273,52 @@ def test_an_error_page_is_noticed_after_a_restart_and_by_a_single_run(server):
     server.until("up")
 
 
-def test_a_redesign_is_at_most_a_warning_and_becomes_the_usual_page(server):
+@pytest.mark.parametrize(("body", "state"), [(REDESIGN, "unknown"), (NOTICE, "down")], ids="ab")
+def test_another_page_becomes_the_usual_one_only_when_a_person_accepts_it(server, body, state):
     server.start().until("up")
-    server.app.pages["/"] = reply(body=REDESIGN)
-    server.until("unknown")
-    seen = set()
-    wait_until(lambda: seen.update(server.result.findings) or server.step(60_000).state == "up")
-    assert {(it.check, it.severity) for it in seen} == {("site.changed", FindingSeverity.WARNING)}
+    server.app.pages["/"] = reply(body=body)
+    server.until(state)
+    server.accepted = frozenset({Acceptance("site:other.test", 1)})
+    for _ in range(3):
+        server.step(20 * 3_600_000)
+        wait_until(lambda: server.step() and not server.probes._running)
+    [found] = server.until(state)
+    assert "accept club.test" in found.summary
+    assert (found.severity is FindingSeverity.CRITICAL) is (state == "down")
+    server.accepted = frozenset({Acceptance("site:club.test", 2)})
+    assert not server.until("up")
+
+
+def test_an_installer_is_an_outage_without_a_usual_page(server):
+    server.app.pages["/"] = reply(302, b"", Location="/core/install.php")
+    server.app.pages["/core/install.php"] = reply(body=b"<html><h1>Sprache</h1></html>")
+    assert server.start().inspect().state == "down"
+
+
+@pytest.mark.parametrize("fault", ["hangs", "fails", ""])
+def test_a_site_is_not_up_while_a_replica_behind_the_probed_one_fails(server, monkeypatch, fault):
+    released = threading.Event()
+    server.stack.callback(released.set)
+    answers = {"hangs": lambda _: released.wait() and b"", "fails": reply(500), "": reply()}
+    server.other.pages["/"] = answers[fault]
+    monkeypatch.setattr("engine.checks.sites.read.probes.TIMEOUT_S", 3 if fault == "hangs" else 60)
+    first, second = (f"server 127.0.0.1:{it.server_port}" for it in (server.app, server.other))
+    pool = f"}} upstream pool {{ {first} weight=100; {second};"
+    server.start("location / { proxy_pass http://pool; }" + pool)
+    walk = server.walked()
+    assert (walk.state, walk.cause and walk.cause.object.name) == (
+        ("unknown", f"127.0.0.1:{server.other.server_port}") if fault else ("up", None)
+    )
+
+
+def test_availability_needs_counted_requests(server):
+    server.start().until("up")
+    assert server.step().availability_permille is None
+    server.visit("/")
+    wait_until(lambda: server.step().availability_permille == 1_000)
+    server.app.pages["/rare"] = reply(500)
+    server.visit("/rare")
+    wait_until(lambda: server.step().availability_permille < 1_000)
 
 
 def test_a_lost_page_is_an_outage_only_if_the_front_page_was_replaced_too(server):

@@ -44,7 +44,8 @@ def test_an_instance_without_monitoring_accounts_reveals_an_error_page(server, m
 
 
 def test_an_error_page_lowers_the_availability_that_status_shows(server):  # noqa: F811
-    server.start().until("up")
+    server.start().visit("/")
+    server.until("up")
     server.app.pages["/"] = reply(body=NOTICE)
     server.until("down")
     server.app.pages.clear()
