@@ -16,7 +16,8 @@ from engine.core.integrations import Role, integration_of
 from engine.core.types import ChangeKind
 from engine.topology.mentions import DATABASE_PORTS, STORE_PORTS
 
-MAX_CACHED_PARTS = 512
+MAX_CACHED_PARTS, MAX_SEARCHED_BYTES = 512, 32 << 10
+"""Each report looks for the databases of all services, in this much of each file."""
 _SETTINGS_KINDS = (
     ChangeKind.CONFIG,
     ChangeKind.ENVIRONMENT,
@@ -65,6 +66,9 @@ _HOLDS_NO_DATA = re.compile(
 )
 _SECRET = re.compile(r"(?:pass(?:word|wd)?|secret|token|key)$")
 """The undo of a secret has its own reason for approval."""
+_SELECTS_BEHAVIOUR = re.compile(
+    r"(?:mode|theme|lang|language|locale|currency|format|encoding|title|greeting|message|timezone|flags?)$"
+)
 _PLAIN = re.compile(r"[a-z]*|-?\d+(?:\.\d+)?(?:[a-z]{1,3}|%)?|--?[a-z][\w:+-]*")
 _LOCATION = re.compile(r"[/\\@]|[a-z\d]:\d|\d\.\d+\.\d+\.\d|\.(?:db|sqlite3?)$")
 _ASSIGNS = re.compile(
@@ -74,13 +78,12 @@ _ROUTES_REQUESTS = re.compile(
     rb"(?im)^[ \t]*+(?:location [^\n{]{1,200}\{|(?:proxy_pass|fastcgi_pass|reverse_proxy|default_backend|<VirtualHost) [^=])"
 )
 _PORT = re.compile(r":(\d+)\b")
-_DATABASE_FILE = re.compile(
-    rb"(?im)^[^#;\n]{0,400}?(?:sqlite3?(?:\+\w+)?:|\w\.(?:sqlite3?|db)(?![\w.]))"
-)
+_COMMENT_LINE = re.compile(rb"(?m)^[ \t]*+[#;].*")
+_DATABASE_FILE = re.compile(rb"sqlite3?(?:\+\w+)?:|\.(?:sqlite3?|db)(?![\w.])")
 _DATABASE_SERVER = re.compile(
-    rb"(?im)^[^#;\n]{0,400}?(?:(?:postgres|postgis|pgsql|mysql|mariadb|mongodb|mssql|sqlserver|oracle)[\w+]{0,20}:/"
-    rb"|(?<![a-z])(?:db|database|pg|postgres(?:ql|db)?|mysql|mariadb|mongo(?:db)?)_{0,2}(?:host|server|addr|url|dsn|name)"
-    + rb"|:(?:%b)\b)"
+    rb"(?:postgres|postgis|pgsql|mysql|mariadb|mongodb|mssql|sqlserver|oracle)[\w+]{0,20}:/"
+    rb"|(?:db|database|pg|postgres(?:ql)?|mysql|mongo)_{0,2}(?:host|server|addr|url|dsn|name)"
+    + rb"|:(?:%b)\b"
     % b"|".join(b"%d" % port for port in sorted(DATABASE_PORTS))
 )
 
@@ -104,9 +107,7 @@ def may_move_data(current: Part | None, saved: Part | None) -> bool:
 def named_database(parts: Iterable[Part]) -> NamedDatabase:
     """Return the kind of database that a service's variables, definition or configuration files name."""
     found = {
-        _database_in(part.content)
-        for part in parts
-        if _has_settings(part) and not _is_proxy_file(part)
+        _database_in(part.content[:MAX_SEARCHED_BYTES]) for part in parts if _has_settings(part)
     }
     in_order = (NamedDatabase.FILE, NamedDatabase.SERVER)
     return next((kind for kind in in_order if kind in found), NamedDatabase.NONE)
@@ -114,13 +115,20 @@ def named_database(parts: Iterable[Part]) -> NamedDatabase:
 
 @lru_cache(MAX_CACHED_PARTS)
 def _database_in(content: bytes) -> NamedDatabase:
+    if _ROUTES_REQUESTS.search(content):
+        return NamedDatabase.NONE
+    content = _COMMENT_LINE.sub(b"", content.lower())
     if _DATABASE_FILE.search(content):
         return NamedDatabase.FILE
     return NamedDatabase.SERVER if _DATABASE_SERVER.search(content) else NamedDatabase.NONE
 
 
 def _has_settings(part: Part) -> bool:
-    return part.kind in _SETTINGS_KINDS and part.format is not ContentFormat.SECRET
+    return (
+        part.kind in _SETTINGS_KINDS
+        and part.format is not ContentFormat.SECRET
+        and b"\0" not in part.content[:MAX_SEARCHED_BYTES]
+    )
 
 
 def _is_proxy_file(part: Part) -> bool:
@@ -185,6 +193,6 @@ def _may_select_data(setting: _Setting, other_values: set[str] | None) -> bool:
             _ABOUT_DATA.search(text) or _NAMES_PLACE.search(text)
             for text in (label, setting.section, word if word.startswith("--") else "")
         )
-        if is_about_data or not _PLAIN.fullmatch(word):
+        if is_about_data or not (_PLAIN.fullmatch(word) or _SELECTS_BEHAVIOUR.search(label)):
             return True
     return False

@@ -15,7 +15,6 @@ import msgspec
 
 from engine._compat.settings import AliasedToml, read_aliased_toml
 from engine.changes.settings import ChangesConfig
-from engine.checks.plugins.findings import RESULT as PLUGIN_RESULT
 from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.expectation import BodyExpectation
@@ -568,11 +567,6 @@ def _action_error(settings: EngineSettings) -> str:
     for action in settings.action:
         if names.count(action.name) > 1:
             return f"action {action.name!r} is listed twice; rename or remove one"
-        if action.finding == PLUGIN_RESULT.id and not action.object and settings.checks.command[1:]:
-            return (
-                f"action {action.name!r}: any plugin would trigger it. Set object to the name of "
-                f"one, such as {settings.checks.command[0].name!r}"
-            )
         for key, argv in action.commands.items():
             if objection := objection_to(argv):
                 return f"action {action.name!r}: {key}: {objection}"

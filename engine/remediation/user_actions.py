@@ -37,7 +37,7 @@ class UserAction(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     finding: str = ""
     """The id of the check whose critical finding triggers the action, such as ``redis.memory``."""
     object: TriggerText = ""
-    """The exact name of the finding's object, such as a queue or a mount point. Defaults to any, but is required to choose among several plugins."""
+    """The exact name of the finding's object, such as a queue or a mount point. Defaults to any. An action for any plugin always needs approval."""
     on_warning: bool = False
     """Whether a warning of the check also triggers the action. The warning then counts as critical."""
     alert: TriggerText = ""

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from engine.agents.fixes.remedy import IncidentView, Remedy
+from engine.checks.plugins.findings import RESULT as PLUGIN_RESULT
 from engine.consensus.cluster.command_triggers import CommandTrigger
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.consensus.state_machine import IncidentLifecycleState
@@ -79,6 +80,12 @@ def trigger_wait_ms(plan: RemediationPlan, manifest: Manifest) -> int:
     """Return the extra time that the trigger of a plan's command may take to end."""
     found = (_bound(it, manifest) for it in plan.actions if isinstance(it, RunCommand))
     return max((1_000 * it[1].wait_s for it in found if it is not None), default=0)
+
+
+def has_any_plugin_as_trigger(action: RunCommand, manifest: Manifest) -> bool:
+    """Check whether a command is bound to the results of plugins, and does not say of which one."""
+    bound = _bound(action, manifest)
+    return bound is not None and bound[1].finding == PLUGIN_RESULT.id and not bound[1].object
 
 
 def _bound(action: Repair, manifest: Manifest) -> tuple[ServiceSpec, CommandTrigger] | None:

@@ -1,11 +1,13 @@
 """The reasons for which a fix is not known to be harmless, even if the diagnosis is right. No I/O."""
 
 from engine.agents.fixes.changes import rollback_risks
+from engine.agents.fixes.commands import has_any_plugin_as_trigger
 from engine.agents.fixes.disks import cleanup_of
 from engine.agents.fixes.remedy import IncidentView
 from engine.checks.host.starts import StartOutcome
 from engine.consensus.cluster.action_guards import stops_process
 from engine.consensus.cluster.approval_reasons import (
+    ANY_PLUGIN,
     DELETES_RECORDS,
     HOLDS_JOB,
     LOADS_EDIT,
@@ -21,6 +23,7 @@ from engine.core.types import (
     Repair,
     RevertChange,
     RollBack,
+    RunCommand,
 )
 from engine.symptoms.data_loss import interrupted_jobs
 from engine.symptoms.start_tests import is_down, start_problem, start_problems
@@ -41,6 +44,8 @@ def possible_harm(plan: RemediationPlan, view: IncidentView) -> set[str]:
                 reasons.add(DELETES_RECORDS)
         elif isinstance(action, RollBack):
             reasons.update(rollback_risks(action.service, view))
+        elif isinstance(action, RunCommand) and has_any_plugin_as_trigger(action, window.manifest):
+            reasons.add(ANY_PLUGIN)
         if not stops_process(action):
             continue
         if is_stopped(window, action.service) and not _is_restart(action):

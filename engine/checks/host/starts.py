@@ -65,11 +65,12 @@ def start_finding(service: str, problem: StartProblem) -> CheckFinding:
 
 
 def start_problem_in(report: CheckReport, service: str) -> StartProblem | None:
-    """Return the result for ``service``, or None if it has passed or its machine has no such test."""
+    """Return the result for ``service``, or None if it has passed or the engine's own checks are off."""
     status = next((each for each in report.collectors if START.id in each.checks), None)
-    if status is None:
+    if status is None and not report.node:
         return None
-    if status.error or len(report.findings) >= MAX_FINDINGS:
+    # A node of an earlier release has no such test.
+    if status is None or status.error or len(report.findings) >= MAX_FINDINGS:
         return StartProblem(StartOutcome.UNTESTED, "the test of its start has no result")
     if status.empty_reason or report.at_ms - status.ran_ms > CURRENT_MS:
         return StartProblem(StartOutcome.PENDING)

@@ -13,6 +13,7 @@ MAY_NOT_START = "may-not-start"
 LOADS_EDIT = "loads-edit"
 WAS_STOPPED = "was-stopped"
 DELETES_RECORDS = "deletes-records"
+ANY_PLUGIN = "any-plugin"
 SESSION_STATE = "session-state"
 
 APPROVAL_REASONS = {
@@ -28,6 +29,7 @@ APPROVAL_REASONS = {
     WAS_STOPPED: "somebody has stopped the service, and the undo would start it",
     DELETES_RECORDS: "the logs are not about to expire, and no copy is kept",
     SESSION_STATE: "an idle session may have temporary tables or subscriptions, which the server does not show",
+    ANY_PLUGIN: "any plugin triggers this action, because its object is not set to the name of one",
     **RISK_REASONS,
 }
 """The ids are stored in ledgers, so they never change. An unknown id requires approval too."""

@@ -361,9 +361,13 @@ class IncidentTimelines:
     ) -> tuple[str, tuple[str, ...]]:
         """Return an event's outcome and the services or agents that it concerns."""
         operation = happening.operation
+        incident = self._council.incidents.get(key) if key is not None else None
+        if isinstance(operation, StepExecuted) and incident is not None:
+            certificate = incident.acting_attempt.certificate
+            steps = certificate.plan.actions[operation.step :] if certificate else ()
+            return outcome_of(operation), tuple(action.service for action in steps[:1])
         if operation is not None:
             return outcome_of(operation), subjects_of(operation)
-        incident = self._council.incidents.get(key) if key is not None else None
         if happening.kind == "closed" and incident is not None:
             return str(incident.status), ()
         return "", self._convicted if happening.kind == "convicted" else ()

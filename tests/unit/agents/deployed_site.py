@@ -124,7 +124,7 @@ class DeployedSite(Site):
     earlier_secrets: tuple[EarlierSecrets, ...] = ()
     undo_risks: tuple[str, ...] = ()
     part_name = ""
-    compared: tuple[ChangeKind, ...] = ()
+    compared: tuple[ChangeKind, ...] = (ChangeKind.SCHEMA,)
     before_migration: tuple[Digest, ...] = ()
 
     def change(

@@ -28,7 +28,13 @@ from tests.unit.agents.checked_site import DB, PROXY, WEB, Site
 from tests.unit.agents.deployed_site import DeployedSite
 from tests.unit.agents.test_incident_endings import log
 
-LOGS = Cleanup(category="rotated-logs", listing=b"l" * 32, size_bytes=1 << 30, lines=("a.log.1",))
+LOGS = Cleanup(
+    category="rotated-logs",
+    listing=b"l" * 32,
+    size_bytes=1 << 30,
+    lines=("a.log.1",),
+    is_expiring=True,
+)
 PACKAGES = Cleanup(category="package-cache", listing=b"p" * 32, size_bytes=1 << 28)
 VAR = CheckedObject("mount", "/var")
 PLANNED = (IncidentStatus.AWAITING_APPROVAL, IncidentStatus.CERTIFIED)

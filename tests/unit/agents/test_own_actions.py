@@ -98,6 +98,14 @@ def stop(site: Site, service: ServiceName, **more: object) -> None:
 # --- Users' own actions ---
 
 
+@pytest.mark.parametrize(("plugin", "reasons"), [("swap", ()), ("", ("any-plugin",))])
+def test_a_command_that_any_plugin_triggers_always_asks(plugin, reasons) -> None:
+    site = site_with(UserAction("purge", FLAG, WEB, finding="command.result", object=plugin))
+    site.find(CHECKS["command.result"], WEB, object=CheckedObject("command", "swap"))
+    site.run(30)
+    assert waiting_plan(site).approval_reasons == reasons
+
+
 @pytest.mark.parametrize("has_status", [True, False])
 def test_an_alert_runs_its_command_after_approval_and_the_command_earns_trust(
     has_status: bool,

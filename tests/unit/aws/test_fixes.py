@@ -11,7 +11,7 @@ from engine.changes.observer import PartsReading
 from engine.changes.tracker import ChangeTracker
 from engine.integrations.aws.client import RegionClient
 from engine.integrations.aws.definition_copies import register_call
-from engine.integrations.aws.model import IGNORE_TAG
+from engine.integrations.aws.model import IGNORE_TAG, STACK_TAG
 from engine.integrations.aws.operations import FIXES, Call, iam_action
 from engine.integrations.aws.parts import part_of
 from engine.integrations.aws.restorer import RESTORER
@@ -129,7 +129,7 @@ def test_a_count_needs_approval_and_is_left_to_an_autoscaler(account):
 
 
 def test_the_owning_stack_is_named(account):
-    stack_update(account)
+    account.tags = [{"Key": STACK_TAG, "Value": "shop"}]
 
     assert "CloudFormation stack shop" in part(account).reminder
 

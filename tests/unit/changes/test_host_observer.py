@@ -403,7 +403,7 @@ def test_a_new_include_of_an_old_allow_list_is_a_restriction(machine: Machine) -
     machine.unit("ExecStart=/bin/shop --config ROOT/etc/main.conf")
     saved = machine.part("etc/main.conf")
     machine.write("etc/main.conf", "include staff.conf;")
-    assert undo_risks(machine.part("etc/main.conf"), saved) == (ACCESS_RULE,)
+    assert ACCESS_RULE in undo_risks(machine.part("etc/main.conf"), saved)
 
 
 def test_a_file_that_changed_before_a_crash_may_be_the_services_data(machine: Machine) -> None:

@@ -212,12 +212,12 @@ def test_nothing_is_listed_if_it_would_not_help(disk):
     assert disk.plan() == []
 
 
-def test_caches_go_before_logs(disk):
+def test_logs_that_are_still_kept_stay_if_caches_are_enough(disk):
     rotated(disk)
     write(disk.root / "apt/a.deb")
     write(disk.root / "apt/lock")
     write(disk.root / "cache/x/thumbnail")
-    assert disk.listed() == ["apt/a.deb", "cache/x/thumbnail", "log/app.log.6", "log/app.log.5"]
+    assert disk.listed() == ["apt/a.deb", "cache/x/thumbnail"]
 
 
 def test_a_wrong_or_needless_or_repeated_action_is_refused(disk):

@@ -133,12 +133,6 @@ async def test_a_failed_command_is_not_reported_as_done(tmp_path, monkeypatch, c
             "not a check; the nearest ids are redis.memory",
         ),
         (TRUE, "set either finding"),
-        (
-            TRUE
-            + 'finding = "command.result"\n'
-            + "".join(f'[[checks.command]]\nname = "{name}"\n{TRUE}' for name in "ab"),
-            "any plugin would trigger it. Set object to the name of one, such as 'a'",
-        ),
         (TRUE + ALERT + 'object = "mail"', "need a finding"),
         (TRUE + ALERT + 'service = "wbe"', "service 'wbe' is not in"),
         (TRUE + ALERT + 'timeout = "2h"', "between 1s and 10m"),

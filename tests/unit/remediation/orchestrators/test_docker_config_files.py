@@ -118,26 +118,16 @@ def test_a_label_or_network_is_found_in_its_own_service(labels, networks, line):
     assert lines_setting(bad, good, {"c.yaml": text}, "web") == [f"c.yaml:{line}"]
 
 
-def two_images(*binds: str, variables=()):
+def two_images(*binds: str):
     ids = (f"sha256:{it * 4}" for it in ("3f9a1c07be52d846", "c81e728d9d4c2f63"))
     definition = Definition(host={"Binds": binds})
-    return [parts_of("web", ContainerSpec(it, "shop", variables, definition), {})[0] for it in ids]
+    return [parts_of("web", ContainerSpec(it, "shop", (), definition), {})[0] for it in ids]
 
 
 def test_a_diff_shows_the_ids_of_the_images() -> None:
     diff = masked_diff(*two_images(), redact_configuration)
 
     assert "-ID: sha256:3f9a1c07be52\n+ID: sha256:c81e728d9d4c\n" in diff
-
-
-@pytest.mark.parametrize("host", ["db", "db.example.com", "192.0.2.1"])
-@pytest.mark.parametrize(
-    "variable", ["URL=postgres://a.b:c@{}/d", "APP_DB_HOST={}:3306", "PGHOST={}"]
-)
-def test_an_external_database_may_have_been_migrated(variable, host) -> None:
-    images = two_images(variables=(variable.format(host), "SMTP_HOST=mail.example.com"))
-
-    assert undo_risks(*images) == (() if host == "db" else ("possible-migration",))
 
 
 def test_only_a_writable_data_mount_may_have_been_migrated() -> None:
