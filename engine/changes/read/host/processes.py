@@ -20,7 +20,7 @@ CLOCK_STEP_MS = 20
 """The kernel records start times and file times in steps of up to 10 ms each."""
 MIN_CHILD_AGE_MS = 2_000
 """A wrapper's child that is younger may be a command that ends at once."""
-_KEEPS_TEXT = re.compile(r"(?:^|[\s;&|({])(?:\.|source|eval)\s|\$\(|`")
+_KEEPS_TEXT = re.compile(r"(?:^|[\s;&|({])(?:\.|source|eval)\s|=\"?(?:\$\(|`)")
 """The ways in which a shell keeps the content of a file."""
 _SHELL = re.compile(r"(?:ba|da|k|z|a)?sh")
 
