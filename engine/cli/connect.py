@@ -21,7 +21,7 @@ from engine.cli.redacted_output import reveal
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
-from engine.core.io.toml_files import toml_text
+from engine.core.io.toml_files import make_private, toml_text
 from engine.platforms.registry import ORCHESTRATORS
 
 if TYPE_CHECKING:
@@ -153,6 +153,7 @@ def run(args: argparse.Namespace) -> int:
     scope = aws_scope(
         args, 2, "only", "supervisord", "prometheus", "context", "namespace", "remote", "image"
     )
+    make_private(args.file)
     return _connect_machine(args) if scope is None else _connect_account(args, scope)
 
 

@@ -27,7 +27,7 @@ def validate_settings_text(
     # In the same directory, because the settings may contain relative paths.
     draft = file.with_name(f"draft-{secrets.token_hex(4)}.toml")
     try:
-        draft.write_text(text, encoding="utf-8")
+        replace_toml(draft, text)
         (read or read_settings)(draft)
     except Malformed as error:
         why = str(error).removeprefix(f"{draft}: ")

@@ -95,6 +95,10 @@ def uninstall_engine(config: Path) -> int:
     if left:
         print(f"not removed (settings, ledger, keys and tokens): {', '.join(left)}")
         print(_how_to_remove(config, left))
+    if copies := list(leftovers.secret_copies(config, paths)):
+        print("these contain unencrypted secrets:")
+        for place, content in copies:
+            print(f"  {place}: {content}")
     if os.access(paths.credentials, os.R_OK) and any(paths.credentials.iterdir()):
         print(
             "not removed: the monitoring accounts in your data stores. docs/how-to/datastores.md "

@@ -176,8 +176,8 @@ def remove(config: Path) -> Iterator[bool]:
         compose.unlink()
         print(f"stopped and removed {compose}")
         print(
-            "the volume with the ledger and keys was kept. To delete it, run: docker "
-            f"volume rm {PROJECT}_state"
+            "the volume with the ledger, the keys and unencrypted copies of your services' secrets "
+            f"was kept. To delete it, run: docker volume rm {PROJECT}_state"
         )
     yield manifest.exists()
     if manifest.exists():

@@ -7,6 +7,7 @@ from pathlib import Path
 import platformdirs
 
 from engine.assistant.ask.tool_result_cache import result_cache_path
+from engine.config.loader import read_settings
 from engine.consensus.cluster import genesis
 from engine.consensus.cluster.bootstrap import trust_directory
 from engine.core.codec import Malformed
@@ -14,9 +15,10 @@ from engine.core.paths import DataPaths
 from engine.incidents.postmortem.index import index_of
 from engine.incidents.runbooks.instance_search import runbook_directory
 from engine.incidents.runbooks.keyword_search import index_path
+from engine.notify.secrets import Secrets, used_secrets
 from engine.stream.local_instances import registered
 
-__all__ = ["instance_files", "shared_directories"]
+__all__ = ["instance_files", "secret_copies", "shared_directories"]
 
 
 def instance_files(paths: DataPaths) -> list[Path]:
@@ -26,6 +28,27 @@ def instance_files(paths: DataPaths) -> list[Path]:
         with suppress(Malformed):
             found.append(trust_directory() / f"{genesis.read(paths.genesis).cluster.hex()}.json")
     return sorted(it for it in found if it.exists())
+
+
+def secret_copies(config: Path, paths: DataPaths) -> Iterator[tuple[Path, str]]:
+    """Yield each place that has unencrypted secrets, with what it has. One that cannot be read may have some."""
+    places = {
+        paths.saved_states: "copies of your services' configuration and variables, with their passwords",
+        paths.actuator / "replaced": "the files that fixes replaced, with their passwords and keys",
+        paths.credentials: "the passwords of the monitoring accounts",
+        paths.settings: "a copy of the settings",
+    }
+    with suppress(Malformed):
+        if (notify := read_settings(config)[0].tell) is not None:
+            folder = Secrets(notify.secrets).folder
+            places |= {folder / it: "a channel's secret" for it in used_secrets(notify)}
+    for place, content in places.items():
+        try:
+            is_there = any(place.iterdir()) if place.is_dir() else place.exists()
+        except PermissionError:
+            is_there = True
+        if is_there:
+            yield place, content
 
 
 def shared_directories() -> list[Path]:

@@ -128,11 +128,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     dismiss = actions.add_parser(
         "dismiss",
-        help="revoke an operator or an invitation; this also voids the invitations and join tokens that the operator issued",
+        help="revoke an operator or an invitation; this also revokes the operators, API clients, invitations and join tokens that the operator added",
     )
     dismiss.add_argument(
         "name",
         help="revoke the device or API client, or the key or open invitation of the person, with this name",
+    )
+    dismiss.add_argument(
+        "--keep",
+        nargs="+",
+        default=argparse.SUPPRESS,
+        metavar="NAME",
+        help="keep the access of these operators and API clients, and of those that they added",
     )
     add_engine_arguments(dismiss)
     forget = actions.add_parser(
@@ -162,7 +169,8 @@ def run(args: argparse.Namespace) -> int:
             run_engine_request(lambda: _list(where))
         case "dismiss":
             where = select_engine(args)
-            run_engine_request(lambda: revoke_operator(OperatorClient(where), AuthorId(args.name)))
+            name, kept = AuthorId(args.name), getattr(args, "keep", ())
+            run_engine_request(lambda: revoke_operator(OperatorClient(where), name, kept))
             if isinstance(where, DataPaths):
                 where.client_key(args.name).unlink(missing_ok=True)
         case _:

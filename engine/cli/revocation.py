@@ -1,6 +1,6 @@
 """``access revoke``: revokes a device, or an operator's key with the devices and invitations it issued."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from datetime import datetime
 from functools import partial
 
@@ -28,10 +28,12 @@ def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
-async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
+async def revoke_operator(
+    asking: OperatorClient, name: AuthorId, kept: Collection[str] = ()
+) -> None:
     """Revoke the key or invitation of the operator ``name``, or that device or API client.
 
-    Then list the operators and nodes that ``name`` invited, which keep their access. From ledger
+    Then revoke the operators and API clients that ``name`` added, except for ``kept``. From ledger
     format 4 on, the ledger itself voids the operator's open invitations and join tokens. Older
     invitations have no recorded issuer, so revoking an admin voids all of them.
 
@@ -57,6 +59,9 @@ async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
         _print_line(f"{name}: the API client is revoked, and can make no further proposal")
         return
     if name not in {*before.people, *before.invited}:
+        if _guests_of({name}, before):  # An earlier revocation was interrupted.
+            await _revoke_guests(asking, name, before, kept)
+            return
         known = ", ".join([*before.people, *before.invited])
         devices = f". Known devices: {', '.join(before.devices)}" if before.devices else ""
         clients = f". Known API clients: {', '.join(before.clients)}" if before.clients else ""
@@ -77,8 +82,32 @@ async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
         f"personal links in the name {name} are revoked. For links under another name or a mail "
         f"address, run: {COMMAND} notify link NAME --revoke"
     )
+    if name != asking.operator.name:  # An admin who gives up the own key hands over to the others.
+        after = await _revoke_guests(asking, name, after, kept)
     for line in _report(name, asking.operator.name, before, after, unattributed):
         _print_line(line)
+
+
+def _guests_of(issuers: Collection[str], status: ClusterConfigStatus) -> set[AuthorId]:
+    return {it for it in (*status.people, *status.clients) if status.issuers.get(it) in issuers}
+
+
+async def _revoke_guests(
+    asking: OperatorClient, name: AuthorId, status: ClusterConfigStatus, kept: Collection[str]
+) -> ClusterConfigStatus:
+    """Revoke everybody whose access goes back to ``name``, and return the status after that.
+
+    A guest can add others until the epoch ends, so each round reads the status again.
+    """
+    revoked, spared = {name}, {*kept, asking.operator.name}
+    while guests := sorted(_guests_of(revoked, status) - spared - revoked):
+        ordered = status
+        for guest in guests:
+            ordered = await submit_and_wait(asking, partial(KeyRevoked, name=guest), TIMEOUT_S)
+            _print_line(f"{guest}: revoked too, because {status.issuers[guest]} added this key")
+        revoked.update(guests)
+        status = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+    return status
 
 
 async def _void_unattributed(
@@ -111,7 +140,8 @@ def _report(
     after: ClusterConfigStatus,
     unattributed: set[AuthorId],
 ) -> Iterator[str]:
-    issued = {it for it, issuer in (before.issuers | after.issuers).items() if issuer == name}
+    revoked = {name, *(before.people.keys() - after.people.keys())}
+    issued = {it for it, issuer in (before.issuers | after.issuers).items() if issuer in revoked}
     if voided := sorted(issued & before.invited.keys() - after.people.keys()):
         yield f"voided invitations: {', '.join(voided)}"
     if devices := sorted(it for it, device in before.devices.items() if device.operator == name):
@@ -124,16 +154,8 @@ def _report(
             f"{', '.join(sorted(unattributed))}. Invite again with: {COMMAND} access "
             "invite NAME"
         )
-    for it in sorted(issued & after.people.keys()):
-        yield (
-            f"{name} invited {it} ({role_name(after.people[it])}), who keeps access. To "
-            f"revoke it: {COMMAND} access revoke {it}"
-        )
-    for it in sorted(issued & after.clients.keys()):
-        yield (
-            f"{name} authorized the API client {it}, which keeps access. To revoke it: "
-            f"{COMMAND} access revoke {it}"
-        )
+    if guests := sorted(_guests_of({name}, after)):
+        yield f"added by {name}, and not revoked: {', '.join(guests)}"
     nodes = sorted(it for it in after.posts if it in issued or after.issuers.get(it) in tokens)
     if nodes:
         yield (

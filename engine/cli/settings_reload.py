@@ -8,7 +8,7 @@ from engine.cli.unit_paths import restart_command
 from engine.config.loader import EngineSettings, copy_settings, settings_of
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
-from engine.core.io.toml_files import toml_text
+from engine.core.io.toml_files import make_private, toml_text
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import lock_holder_pid
 
@@ -35,6 +35,7 @@ def reload_settings(
     """
     changed = _changed(former, settings)
     key = read_aliased_toml(file, "settings").key
+    make_private(file)
     copy_settings(toml_text(file), paths)
     replace_file(paths.settings_place, f"{file.resolve()}\n")
     if now := changed & _RELOADED_LIVE:

@@ -13,12 +13,11 @@ import selectors
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Generator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import lower_child_priority, normal_priority_hook
 from engine.host.identity import is_root
 from engine.host.readings import reading
@@ -175,14 +174,14 @@ def run_as(
     ``is_query`` says that the program starts nothing that outlives it. Its priority can then be
     lowered after its start, which spares this process a fork. With ``ends_children``, the
     program's process group is killed as soon as the program itself has exited, and the
-    program does not outlive this process.
+    group does not outlive this process.
 
     Raises:
         OSError: The program cannot be started, prints too much or did not end in time.
     """
     other = user if is_other(user) else None
     prepare = partial(_become, other) if other else None
-    hook = normal_priority_hook(_tied(prepare) if ends_children else prepare)
+    hook = normal_priority_hook(prepare)
     is_lowered_later = is_query and other is None
     try:
         process = subprocess.Popen(
@@ -198,8 +197,10 @@ def run_as(
         )
     except subprocess.SubprocessError:
         raise PermissionError(errno.EPERM, "The user cannot be changed") from None
-    with process:
+    with process, ExitStack() as stack:
         try:
+            if ends_children:
+                stack.enter_context(_ended_with_this_process(process.pid))
             if is_lowered_later:
                 lower_child_priority(process.pid)
             deadline, limit = time.monotonic() + timeout_s, max_bytes or MAX_OUTPUT_BYTES
@@ -223,16 +224,18 @@ def _become(user: User) -> None:
     os.setuid(user.uid)
 
 
-def _tied(first: Callable[[], None] | None) -> Callable[[], None]:
-    """Return a pre-exec function after which the program dies with the thread that waits for it."""
-    tie = die_with_parent_hook(os.getpid())
+@contextmanager
+def _ended_with_this_process(group: int) -> Generator[None]:
+    """Kill a process group if this process exits first, even by SIGKILL.
 
-    def prepare() -> None:
-        if first:
-            first()
-        tie()
-
-    return prepare
+    A signal on the parent's death would reach only the group's leader, and not its children.
+    """
+    argv = ("/bin/sh", "-c", f"read -r line || kill -9 -{group}")
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, env={}, start_new_session=True) as guard:
+        try:
+            yield
+        finally:
+            guard.kill()
 
 
 def _end_group(process: "subprocess.Popen[bytes]") -> bool:

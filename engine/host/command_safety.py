@@ -3,11 +3,13 @@
 import os
 import stat
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from engine.host.command_inputs import InputKind, command_inputs
 
 MAX_LINKS = 40
+MAX_SHEBANG_BYTES = 256
 
 
 class UnsafeCommandError(PermissionError):
@@ -18,13 +20,16 @@ class UnsafeCommandError(PermissionError):
         self.problem, self.fix = problem, fix
 
 
-def objection_to(argv: Sequence[str]) -> str:
+def objection_to(argv: Sequence[str], *, is_plugin: bool = False) -> str:
     """Return why ``argv`` is unsafe to run and how to fix that, or an empty string if it is safe."""
-    return str(safety_error(argv) or "")
+    return str(safety_error(argv, is_plugin=is_plugin) or "")
 
 
-def safety_error(argv: Sequence[str]) -> UnsafeCommandError | None:
-    """Return the error to raise if ``argv`` is unsafe to run."""
+def safety_error(argv: Sequence[str], *, is_plugin: bool = False) -> UnsafeCommandError | None:
+    """Return the error to raise if ``argv`` is unsafe to run.
+
+    A plugin never has root's rights and often checks a file, so an argument that is no program counts as data.
+    """
     program = argv[0]
     if not program.startswith("/"):
         return UnsafeCommandError(f"{program!r} is not an absolute path; use the full path")
@@ -32,9 +37,23 @@ def safety_error(argv: Sequence[str]) -> UnsafeCommandError | None:
     if objection:
         return objection
     try:
-        return next(filter(None, (_objection_to_input(*it) for it in command_inputs(argv))), None)
+        inputs = (it for it in command_inputs(argv) if not (is_plugin and _is_data(*it)))
+        return next(filter(None, (_objection_to_input(*it) for it in inputs)), None)
     except ValueError as error:
         return UnsafeCommandError(f"{error}; move the command into a script")
+
+
+def first_line(path: str) -> bytes:
+    """Return the start of a regular file, up to its first line feed, or nothing if it cannot be read."""
+    with suppress(OSError):
+        if Path(path).is_file():
+            with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:  # noqa: PTH123
+                return file.readline(MAX_SHEBANG_BYTES)
+    return b""
+
+
+def _is_data(kind: InputKind, word: str) -> bool:
+    return kind is InputKind.ARGUMENT and not first_line(word).startswith((b"#!", b"\x7fELF"))
 
 
 def _objection_to_input(kind: InputKind, word: str) -> UnsafeCommandError | None:

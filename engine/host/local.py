@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from engine.host.as_user import run_as
-from engine.host.command_safety import objection_to
+from engine.host.command_safety import first_line, objection_to
 from engine.host.effects import (
     ActiveTest,
     ConnectionTest,
@@ -271,11 +271,23 @@ class LocalHost:
         """
         if not (os.geteuid() or (user and user.uid)):
             raise PermissionError(errno.EPERM, "a plugin never runs as root")
-        if objection := objection_to(argv):
+        if objection := objection_to(argv, is_plugin=True) or _interpreter_problem(argv[0]):
             raise OSError(errno.ENOEXEC, objection)
         self.counts[PluginTest.PLUGIN] += 1
         done = run_as(user, argv, timeout_s, max_bytes=MAX_PLUGIN_BYTES, ends_children=True)
         return ProgramOutput(done.returncode, done.stdout, done.stderr)
+
+
+def _interpreter_problem(program: str) -> str:
+    """Explain why the kernel would report a script as missing, although it exists."""
+    line = first_line(program)
+    if not line.startswith(b"#!"):
+        return ""
+    if line.endswith(b"\r\n"):
+        return f"{program} has Windows line ends; run: sed -i 's/\\r$//' {program}"
+    interpreter = b"".join(line[2:].split()[:1]).decode(errors="replace")
+    is_there = os.access(interpreter, os.F_OK)
+    return "" if is_there else f"{program} needs {interpreter!r}, which is not installed"
 
 
 HOST = LocalHost()

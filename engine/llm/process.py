@@ -54,7 +54,7 @@ async def run_llm_worker(paths: DataPaths) -> None:
 
             async def offers() -> tuple[dict[ModelTier, ChatOffer], str]:
                 why = await refresh_offers()
-                return harness.applied_to(chat_offers(models, writer.offers)), why
+                return harness.applied_to(chat_offers(writer.offers)), why
 
             tasks.create_task(writer.compare())
             turns = TurnRouter(offers, models, accounts, clock)

@@ -111,7 +111,7 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     price: dict[str, Price] = {}
     """Prices by model name, for models that are missing or outdated in the bundled table."""
     send_logs: bool = False
-    """Whether an investigation may send redacted log lines to a model on another machine."""
+    """Whether an investigation may send redacted log lines to the model. A local address can be a proxy, so it needs this too."""
     investigation: InvestigationConfig = InvestigationConfig()
     """When a model investigates an incident, and within which limits."""
     harness: str = ""

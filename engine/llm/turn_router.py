@@ -9,8 +9,7 @@ from engine.core.codec import Malformed
 from engine.llm.budget import LlmCall, LlmCallOutcome, LlmCostStore
 from engine.llm.chat import ChatModel, TurnReply
 from engine.llm.model import LlmCallError
-from engine.llm.openai_model import OpenAiModel
-from engine.llm.prices import FREE, NANO, Price
+from engine.llm.prices import NANO, Price
 from engine.llm.router import (
     MAX_ATTEMPTS,
     MAX_CONCURRENT_REQUESTS,
@@ -36,29 +35,19 @@ class ChatOffer(NamedTuple):
     model: ChatModel
     name: str
     price: Price
-    is_local: bool
-    """Whether the model runs on this machine."""
 
 
 ChatOfferSource = Callable[[], Awaitable[tuple[Mapping[ModelTier, ChatOffer], str]]]
 """A function that returns the available models, and why a configured model is missing."""
 
 
-def chat_offers(
-    config: LlmConfig, priced: Mapping[ModelTier, PricedModel]
-) -> dict[ModelTier, ChatOffer]:
+def chat_offers(priced: Mapping[ModelTier, PricedModel]) -> dict[ModelTier, ChatOffer]:
     """Return the models that can call tools, by tier."""
     return {
-        tier: ChatOffer(it.model, it.name, it.price, _is_local(config, it))
+        tier: ChatOffer(it.model, it.name, it.price)
         for tier, it in priced.items()
         if isinstance(it.model, ChatModel)
     }
-
-
-def _is_local(config: LlmConfig, offer: PricedModel) -> bool:
-    # A local server forwards requests if its model has a price, or is one of Ollama's cloud models.
-    is_forwarded = offer.price != FREE or offer.name.endswith(("-cloud", ":cloud"))
-    return isinstance(offer.model, OpenAiModel) and config.is_here and not is_forwarded
 
 
 class TurnRouter:
@@ -78,7 +67,7 @@ class TurnRouter:
         """Return the models that can investigate now, the cheap one first."""
         offers, why = await self._offers()
         models = (
-            AvailableModel(tier, it.name, it.price, self._may_receive_logs(it))
+            AvailableModel(tier, it.name, it.price, self._config.send_logs)
             for tier in INVESTIGATION_TIERS
             if (it := offers.get(tier)) is not None
         )
@@ -91,7 +80,7 @@ class TurnRouter:
         if offer is None:
             return self._failure(request, why or "no model is available")
         has_logs = any(it.may_contain_logs for it in request.turn.tools)
-        if has_logs and not self._may_receive_logs(offer):
+        if has_logs and not self._config.send_logs:
             return self._failure(
                 request, "this model may not receive log lines; see send_logs in [llm]"
             )
@@ -107,9 +96,6 @@ class TurnRouter:
     async def record_verdict(self, verdict: ReportVerdict) -> None:
         """Record whether the model of the last turn gave a valid report."""
         self._costs.record_verdict(verdict.investigation, verdict.why_not)
-
-    def _may_receive_logs(self, offer: ChatOffer) -> bool:
-        return offer.is_local or self._config.send_logs
 
     async def _send(self, request: TurnRequest, offer: ChatOffer, strong: Price) -> TurnResponse:
         why = ""

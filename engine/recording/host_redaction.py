@@ -36,41 +36,32 @@ from engine.recording.host_anonymity import StandIns
 from engine.recording.stored_texts import LOG_LINE, VARIABLE, TextEditor, path_of
 
 MAX_REPEATED, MAX_COMMAND_CHARS = 1_024, 4_000
-_LOGS = re.compile(
-    r"log\.|held_file\.lines|discovery\.written_file|file\.service_end|test\.(?:plugin|page|flow)|systemd\.output|work\.log"
-)
+_LOGS = re.compile(r"log\.|\w+\.(?:lines|written_file|service_end|plugin|page|flow|output|log)$")
 _FILES = re.compile(r"file\.(?:bytes|regular|whole)|config\.bytes")
-_NAMING = re.compile(
-    r"file\.(?:status|bytes|regular|names)|config\.bytes|(?:account|aws|docker|log|tool)\.|\w+\.login|test\.page"
-)
-"""The readings whose success shows that their arguments are names. Others return fields with fixed names."""
+_NAMING = re.compile(r"(?:account|aws|docker|log|tool)\.|.*\.(?:status|bytes|regular|login)$")
+"""The readings whose success shows that their arguments are names."""
 _LOG_FIELDS = frozenset({"MESSAGE", "log", "msg", "message", "Output", "stderr", "errors"})
 _WRITTEN_FIELD = re.compile(
-    r"(?i)env|exec|cmd|command|args|argv|entrypoint|^test$|^value$|script|stdout|^text$|^output$"
+    r"(?i)env|exec|cmd|command|arg[sv]|entrypoint|^(?:script|te[sx]t|value|stdout|output)$"
 )
 """The fields of a platform that hold a user's text."""
 _LOG_FILE = re.compile(r"(?i)(?<![a-z])logs?(?:[/.]|$)|\.(?:out|err)$|/fd/")
 _LOG_ENTRY = re.compile(r"(?:[^\n]|\n(?=[ \t])){1,8000}")
 _REQUEST = re.compile(r'["\t][A-Z]{3,7}[ \t]\S+ HTTP/[\d.]+["\t] ?\d{3}\b')
-_STATEMENT = re.compile(
-    r"(?i)\s*(?:select|insert|update|delete|replace|(?:create|alter) (?:user|role))\s"
-)
+_LOG_FIELD = re.compile(r'(?:(?! HTTP/)[^"\t])+')
 _ASSIGNMENT = re.compile(
     r"""(?:(?<![\w?&;$-])(?P<name>[A-Z][A-Z\d_]+)(?:=|: +)|(?i:\b(?:\w+_set_header|\w+gi_param|setenv|header_up|header set) +)"""
     r"""(?P<header>[\w-]+) +)(?P<value>"[^"]*"|'[^']*'|[^/$(`=;]+$|[^\s;]*)"""
 )
 """A variable or a header in a file."""
 _NAME = re.compile(r"[\w-]+")
-_PROPERTY = re.compile(r"(?m)^([A-Z][a-zA-Z\d]+)=(.*)")
+_PROPERTY = re.compile(r"([A-Z][a-zA-Z\d]+)=(.*)")
 """A field in the output of a service manager."""
-_ID_FIELD = re.compile(
-    r"(?:[A-Za-z]+(?:ID|Id|Ids|Arn|Name)|_?[A-Z_]*INVOCATION_ID|[Ii]d|[Ii]mage|[Ss]ubnets)"
-)
-_FIREWALL = re.compile(r"\b(?:ip6?tables|nft)\b")
+_ID_FIELD = re.compile(r"[A-Za-z]+(?:ID|Ids?|Arn|Name)|\w*INVOCATION_ID|(?i:id|image|subnets)")
+_TABULAR = re.compile(r"(?:haproxy|rabbitmq|redis)\.|.{0,200}\b(?:ip6?tables|nft)\b")
+"""The readings and programs that list only names and figures."""
 _SEPARATOR = re.compile(r"([\n\0])")
-_PRIVATE_KEY = re.compile(
-    r"(-----BEGIN [A-Z ]*PRIVATE KEY[A-Z ]*-----).*?(?=-----END|\Z)", re.DOTALL
-)
+_PRIVATE_KEY = re.compile(r"(?s)(-----BEGIN [A-Z ]*PRIVATE KEY[A-Z ]*-----).*?(?=-----END|\Z)")
 _COMMENT = re.compile(r"\s*(?:[#;]|//)")
 _CERTIFICATE = re.compile(r"(-----BEGIN CERTIFICATE-----[\w+/=\s]+-----END CERTIFICATE-----)")
 _NO_PASSWORD = re.compile(r"[\d.:]{0,21}(?:/tcp)?|\.?/[\w./-]*|\S+\.pid")
@@ -99,11 +90,8 @@ class HostRedactor:
         self._secrets: set[str] = set()
         self._edits: dict[str, str] = {}
         self._repeated: re.Pattern[str] | None = None
-        self._text, self._line, self._entry = (
-            cache(self._text),
-            cache(self._line),
-            cache(self._entry),
-        )
+        self._text, self._line = cache(self._text), cache(self._line)
+        self._entry = cache(self._entry)
         self._replacer = TextEditor(self._without_repeated)
         self._addresses = StandIns()
 
@@ -135,7 +123,7 @@ class HostRedactor:
             return text
 
         editor = TextEditor(learn)
-        if it.value and _NAMING.match(it.reading):
+        if (it.value and _NAMING.match(it.reading)) or it.reading == "test.page":
             self._names.update(_names_in(json.dumps(it.subject)))
         if path_of(it).endswith(("/cgroup", "/if_inet6")):
             self._names.update(_names_in(str(it.value).replace("\\n", " ")))
@@ -152,15 +140,11 @@ class HostRedactor:
             it = replace(it, subject=[to_json(from_json(argv, {})[:1]), *others])
         is_file = _FILES.match(it.reading)
         editor = self._editor("log" if _is_log(it) else "setting" if is_file else "field")
-        if _FIREWALL.search(path_of(it)[:200]):
+        if _TABULAR.match(it.reading + ("" if is_file else f" {path_of(it)}")):
             editor = self._editor("name")
         if is_file and is_secret_file(path_of(it).removesuffix("/etc/passwd")):
             editor = editor._replace(content=_without_values)
-        elif it.reading == "account.variables":
-            editor = editor._replace(
-                text=lambda text, name: self._variable(name, text) if name else text
-            )
-        value, error = editor.value(it.value), self._editor("name").member(it.error)
+        value, error = editor.value(it.value), self._editor("field").member(it.error)
         return replace(it, value=value, error=error)
 
     def _finished(self, it: StoredAnswer) -> StoredAnswer:
@@ -169,11 +153,9 @@ class HostRedactor:
         if it.reading.startswith("test."):  # A service's own test gets its arguments and variables.
             edited = TextEditor(lambda text, _: self._edits.get(text, text)).value(it.subject)
             it = replace(it, subject=edited)
-        parts = (
-            *map(self._replacer.value, (self._editor("name").value(it.subject), it.value)),
-            self._replacer.member(it.error),
-        )
-        subject, value, error = map(self._addresses.replaced, parts)
+        masked = self._replacer.value([self._editor("name").value(it.subject), it.value])
+        subject, value = self._addresses.replaced(masked)
+        error = self._addresses.replaced(self._replacer.member(it.error))
         return replace(it, subject=subject, value=value, error=error)
 
     def _words(self, words: list[str]) -> list[str]:
@@ -198,17 +180,24 @@ class HostRedactor:
         text = _PRIVATE_KEY.sub(rf"\1\n{MASK}\n", text)
         if kind == "log" and label_level(name) is Level.LOG:
             return text and MASK
-        if kind == "log" or _STATEMENT.match(text):
+        if kind == "log":
             return _LOG_ENTRY.sub(lambda entry: self._entry(entry[0]), text)
         if kind == "name" or (kind == "field" and not _WRITTEN_FIELD.search(name)):
-            return "\n".join(map(self._names_line, text.split("\n")))
+            edit = self._field if kind == "field" else redact_output
+            return _LOG_ENTRY.sub(lambda entry: edit(entry[0]), text)
+        if kind == "field" and "\n" in text and _PROPERTY.match(text):
+            return re.sub(r".+", lambda line: self._property(line[0]), text)
         if name.lower() == "env" or text.endswith("\0"):
             text = _VARIABLE.sub(lambda it: f"{it[1]}={self._variable(it[1], it[2])}", text)
         return self._settings(text, kind, name)
 
-    def _names_line(self, text: str) -> str:
-        """Mask a line that consists of names and figures. Only a secret of a known form is removed."""
-        return _with_mailbox(redact_export(text)) if "@" in text else redact_output(text)
+    def _field(self, text: str) -> str:
+        return self._entry(text) if " " in text or "@" in text else redact_output(text)
+
+    def _property(self, line: str) -> str:
+        found = _PROPERTY.match(line)
+        shown = self._text("field", *(found.group(2, 1) if found else (line, "text")))
+        return f"{found[1]}={shown}" if found else shown
 
     def _entry(self, entry: str) -> str:
         """Mask a line of a log, with the indented lines below it."""
@@ -216,28 +205,19 @@ class HostRedactor:
         if start >= 0 and (edited := self._editor("log").document(entry[start:])) is not None:
             return self._entry(entry[:start]) + edited
         if _REQUEST.search(entry):  # A rule that masks the rest of a line must end at its field.
-            return re.sub(
-                r'(?:(?! HTTP/)[^"\t])+', lambda it: self._entry(it[0]).replace('"', r"\x22"), entry
-            )
+            return _LOG_FIELD.sub(lambda it: self._entry(it[0]).replace('"', r"\x22"), entry)
         shown = redact_example(entry, Level.LOG)
         return entry if shown == printable(entry) else _with_mailbox(shown)
 
     def _settings(self, text: str, kind: str, owner: str = "") -> str:
-        if (
-            kind == "field"
-            and "\n" in text
-            and all(map(_PROPERTY.fullmatch, filter(None, text.split("\n"))))
-        ):
-            return _PROPERTY.sub(lambda it: f"{it[1]}={self._text(kind, it[2], it[1])}", text)
         pieces = _SEPARATOR.split(self._own_words.sub(_disguised, text))
         lines = pieces[::2]
         if SECRET_HINT.search(text) or "@" in text or "secure_link" in text:
             for index, name, secret in named_secrets([_suspect(it) for it in lines]):
                 if not _is_section(lines, index):
                     lines[index] = self._without_setting(lines[index], name, secret)
-        pieces[::2] = (
-            self._line(it, kind, owner) for it in (self._words(lines) if "\0" in text else lines)
-        )
+        lines = self._words(lines) if "\0" in text else lines
+        pieces[::2] = (self._line(it, kind, owner) for it in lines)
         shown = self._edits[text] = _undisguised("".join(pieces))
         return shown
 
@@ -252,16 +232,12 @@ class HostRedactor:
                 line, rest = line[: found.end()], line[found.end() :]
         for _, *further in islice(named_secrets([rest]), 1):
             rest = self._without_setting(rest, *further)
-        if not secret or (
-            name and f"{name}{secret}" in line and re.match(r"/|@[a-z]{3,10}$", secret)
-        ):
+        is_qualified = name and name + secret in line and re.match(r"/|@[a-z]{3,10}$", secret)
+        if is_qualified or not secret:
             return line + rest  # This is a path through "private", or a name such as auth@file.
         start = line.find(name) + len(name) if name in line else 0
-        return (
-            line[:start]
-            + line[start:].replace(secret, self._under_secret_name(name, secret), 1)
-            + rest
-        )
+        shown = self._under_secret_name(name, secret)
+        return line[:start] + line[start:].replace(secret, shown, 1) + rest
 
     def _line(self, line: str, kind: str, owner: str) -> str:
         if LOG_LINE.match(line):
@@ -270,18 +246,16 @@ class HostRedactor:
             return edited
         for _, name, secret in named_secrets([line]) if _COMMENT.match(line) else ():
             line = self._without_setting(line, name, secret)
-        masked = _ASSIGNMENT.sub(self._assignment, line)
-        shown = self._edits[line] = mask_unknown(
-            _with_mailbox(redact_export(masked)), partial(self._unknown, is_repeated=False), owner
-        )
-        return shown
+        shown = _ASSIGNMENT.sub(self._assignment, line)
+        # A program may print settings or errors.
+        shown = self._entry(shown) if kind == "field" else _with_mailbox(redact_export(shown))
+        self._edits[line] = mask_unknown(shown, partial(self._unknown, is_repeated=False), owner)
+        return self._edits[line]
 
     def _assignment(self, found: re.Match[str]) -> str:
-        value = found["value"].strip("\"'")
-        head = found[0].removesuffix(found["value"])
-        return head + found["value"].replace(
-            value, self._variable(found["name"] or found["header"], value)
-        )
+        quoted, value = found["value"], found["value"].strip("\"'")
+        shown = self._variable(found["name"] or found["header"], value)
+        return found[0].removesuffix(quoted) + quoted.replace(value, shown)
 
     def _variable(self, name: str, value: str) -> str:
         if name in _PLAIN_FIELDS and value.startswith("/"):
@@ -292,7 +266,7 @@ class HostRedactor:
             shown = self._secret(value)
         else:
             shown = mask_urls(value, self._unknown, is_variable=True)
-            if not may_show_variable(name, value):
+            if "." not in name and not may_show_variable(name, value):
                 shown = mask_words(shown, self._unknown)
             shown = self._settings(shown, "setting", name)
         self._edits[value] = shown
@@ -345,9 +319,9 @@ def _undisguised(text: str) -> str:
 
 
 def _is_log(it: StoredAnswer) -> bool:
-    return bool(
-        _LOGS.match(it.reading) or (_FILES.match(it.reading) and _LOG_FILE.search(path_of(it)))
-    )
+    if _FILES.match(it.reading):
+        return bool(_LOG_FILE.search(path_of(it)))
+    return bool(_LOGS.match(it.reading))
 
 
 def _is_kernel_table(it: StoredAnswer) -> bool:

@@ -1,15 +1,18 @@
 """Reading and writing of the user's TOML files, with limits that keep parsing within about a second."""
 
+import os
 import re
 import stat
 import tomllib
+from collections.abc import Generator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.bounded_json import gc_paused
-from engine.core.io.files import replace_file
+from engine.core.io.files import PRIVATE, replace_file
 from engine.core.io.text_encoding import encoding_of
 
 BOM = "\ufeff"
@@ -54,20 +57,47 @@ def toml_text(path: Path) -> str:
 
 
 def replace_toml(path: Path, text: str) -> None:
-    """Write ``text`` to ``path``, keeping the encoding, line endings and permissions of an existing file.
+    """Write settings to a private file, keeping the encoding, line endings and owner of an existing one.
 
     Raises:
         OSError: The file cannot be written.
     """
     try:
         with path.open("rb") as file:
-            start, mode = file.read(MAX_BYTES), stat.S_IMODE(path.stat().st_mode)
+            start, old = file.read(MAX_BYTES), path.stat()
     except FileNotFoundError:
-        replace_file(path, text)
+        replace_file(path, text, mode=PRIVATE)
         return
     encoding = encoding_of(start)  # This codec also writes the byte-order mark.
     styled = styled_like(text, start.decode(encoding, errors="replace"))
-    replace_file(path, styled.encode(encoding), mode=mode)
+    replace_file(path, styled.encode(encoding), mode=PRIVATE)
+    with suppress(OSError, AttributeError), _opened(path) as descriptor:  # Windows has no owners.
+        if path.parent.stat().st_uid in (0, os.geteuid()):  # Nobody else can have swapped the file.
+            os.fchown(descriptor, old.st_uid, old.st_gid)
+        os.fchmod(descriptor, _private_mode(old))
+
+
+def make_private(path: Path) -> None:
+    """Take the access to a settings file from other users, if this user may. It can hold passwords."""
+    with suppress(OSError, AttributeError), _opened(path) as descriptor:
+        found = os.fstat(descriptor)
+        if stat.S_ISREG(found.st_mode):
+            os.fchmod(descriptor, _private_mode(found))
+
+
+def _private_mode(found: os.stat_result) -> int:
+    """Return a mode without other users. A group keeps its access only if it was chosen to the exclusion of them."""
+    return stat.S_IMODE(found.st_mode) & (0o700 if found.st_mode & 0o007 else 0o770)
+
+
+@contextmanager
+def _opened(path: Path) -> Generator[int]:
+    # Root must not change the file to which another user's link leads.
+    descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
 
 
 def styled_like(text: str, original: str) -> str:

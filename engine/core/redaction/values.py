@@ -18,7 +18,7 @@ _ASSIGNMENT = re.compile(r"""["']?(?: *=(?![=\s"',;]*$)|:(?!\S))""")
 _LOCATION = re.compile(
     r"[-+!@^~.:*]{0,3}/.*|(?:[a-z][a-z\d+.-]*:)+/.*"  # A path, or a URL whose credentials are masked.
     r"|@?[*.]{0,2}(?:[a-z\d_-]++[.@])++[a-z]{2,12}(?::[\w-]+)?(?:/.*)?"  # A host, a unit or a file.
-    r"|@[a-z\d_.:/-]+|[a-z][a-z\d_.-]*:\d{2,5}(?:/.*)?|[\da-f]{0,4}(?::[\da-f]{0,4}){2,7}(?:/\d+)?"
+    r"|@[a-z\d_.:/-]+|[a-z][a-z\d_.-]*:\d{2,5}(?:/.*)?|\d+(?:\.\d+){3}(?::\d+)?|[\da-f]{0,4}(?::[\da-f]{0,4}){2,7}(?:/\d+)?"
     r"|[a-z\d_.-]+/[a-z\d_.:/*+@-]*|.*@sha256:[\da-f]+"  # A relative path, a media type or an image.
 )
 _TECHNICAL = re.compile(

@@ -5,9 +5,9 @@ import threading
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from engine.core.redaction import MASK, redact_example
+from engine.core.redaction import redact_example
 from engine.host import clock
-from engine.host.readings import is_real, reading
+from engine.host.readings import reading
 from engine.integrations.aws.budget import BudgetedCalls, Share
 from engine.integrations.aws.definition_copies import original_of, register_call, tag_call
 from engine.integrations.aws.model import Key
@@ -45,14 +45,12 @@ class RegionClient:
     def read(self, operation: str, parameters: Json) -> Json | CallFailure:
         """Request one page of a reading operation."""
         assert operation in READS, "the printed policy covers only the listed operations"
-        return self._read(operation, parameters, masks=not is_real())
+        return self._read(operation, parameters)
 
-    @reading(
-        "aws.call", key=lambda _, operation, parameters, masks: call_identity(operation, parameters)
-    )
-    def _read(self, operation: str, parameters: Json, *, masks: bool) -> Json | CallFailure:
+    @reading("aws.call", key=lambda _, operation, parameters: call_identity(operation, parameters))
+    def _read(self, operation: str, parameters: Json) -> Json | CallFailure:
         found = self._other_account() or self._send(operation, parameters)
-        return found if isinstance(found, CallFailure) else _cleaned(found, masks=masks)
+        return found if isinstance(found, CallFailure) else _cleaned(found)
 
     def write(self, call: Call) -> Json | CallFailure:
         """Make one call of a fix."""
@@ -164,22 +162,10 @@ class RegionAccess:
         )
 
 
-def _cleaned(value: Any, *, masks: bool) -> Any:  # noqa: ANN401 - Any part of a response.
-    """Drop the unused fields. With ``masks``, which is for recordings, also mask secret variables."""
+def _cleaned(value: Any) -> Any:  # noqa: ANN401 - Any part of a response.
+    """Drop the unused fields."""
     if isinstance(value, list):
-        return [_cleaned(it, masks=masks) for it in value]
+        return [_cleaned(it) for it in value]
     if not isinstance(value, Mapping):
         return value
-    found = {name: _cleaned(it, masks=masks) for name, it in value.items() if name not in _UNUSED}
-    if masks and found.keys() == {"name", "value"}:
-        found["value"] = _masked(found["name"], found["value"])
-    if masks and "Variables" in found:
-        found["Variables"] = {name: _masked(name, it) for name, it in found["Variables"].items()}
-    return found
-
-
-def _masked(name: str, value: str) -> str:
-    line = redact_example(f"{name}={value}")
-    # An address keeps its host, which the map needs.
-    is_kept = line == f"{name}={value}" or "://" in line
-    return line.partition("=")[2] if is_kept else MASK
+    return {name: _cleaned(it) for name, it in value.items() if name not in _UNUSED}

@@ -14,6 +14,7 @@ from engine.core.types import (
     OperatorInvited,
     OperatorRole,
 )
+from tests import cluster_harness
 from tests.cluster_harness import OPERATOR, OTHER_OPERATOR
 from tests.unit.consensus.cluster.test_join_tokens import TOKEN, joined, token
 from tests.unit.server.nodes.instance import Instance
@@ -43,7 +44,7 @@ def with_guests(folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalo
     return instance
 
 
-async def test_the_invitations_of_a_revoked_admin_are_voided_and_their_guests_listed(
+async def test_the_invitations_of_a_revoked_admin_are_voided_and_their_guests_revoked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Output
 ) -> None:
     instance = with_guests(tmp_path, monkeypatch, NEWEST)
@@ -56,7 +57,33 @@ async def test_the_invitations_of_a_revoked_admin_are_voided_and_their_guests_li
     assert list(amendments_of(instance.council.genesis).invitations) == ["dora"]
     said = capsys.readouterr().out
     assert "voided invitations: cem\n" in said
-    assert f"{OTHER_OPERATOR} invited ben (admin)" in said
+    assert "ben" not in instance.council.genesis.operators
+
+
+@pytest.mark.parametrize(
+    ("commands", "left"),
+    [(["{}"], set()), (["{} --keep ben"], {"ben", "eva"}), (["{} --keep ben", "{}"], set())],
+)
+async def test_the_guests_of_guests_lose_their_access_unless_they_are_kept(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, commands: list[str], left: set[str]
+) -> None:
+    instance = with_guests(tmp_path, monkeypatch, NEWEST)
+    signer_of = cluster_harness.signer_of
+    with monkeypatch.context() as patch:  # Ben signs with the key with which he has accepted.
+        patch.setattr(
+            cluster_harness,
+            "signer_of",
+            lambda it, *rest: signer_of(it.replace("ben", "own"), *rest),
+        )
+        invite(instance, AuthorId("ben"), "eva")
+    instance.harness.begin_epoch()
+    instance.say("eva", InvitationAccepted("eva", *instance.harness.key_of("eva", "hers")))
+    instance.harness.begin_epoch()
+    async with instance.running():
+        for words in commands:
+            await instance.command(f"operator dismiss {words.format(OTHER_OPERATOR)}")
+
+    assert set(instance.council.genesis.operators) == {OPERATOR, *left}
 
 
 async def test_in_format_3_every_open_invitation_is_voided_also_a_late_one(

@@ -78,7 +78,7 @@ class Site:
         defaults = {"model": "cheap", "strong": "strong", "harness": PARAMETER, "price": prices}
         config = LlmConfig(bedrock=True, **cast("Any", defaults | settings))
         priced, _ = await priced_models(config, create_model_clients(config, cast("Any", None)))
-        return config, HarnessRouting(config).applied_to(chat_offers(config, priced))
+        return config, HarnessRouting(config).applied_to(chat_offers(priced))
 
     async def run(
         self, cheap: Model, strong: Model | None = None, **settings: Any

@@ -155,7 +155,7 @@ class Site:
         }
 
         async def offers() -> tuple[dict[ModelTier, ChatOffer], str]:
-            return chat_offers(config, priced), ""
+            return chat_offers(priced), ""
 
         return TurnRouter(offers, config, self.costs, SystemClock())
 
@@ -354,35 +354,12 @@ async def test_log_lines_do_not_go_to_another_machine_by_default(site: Site) -> 
 
 
 @only_openai
-async def test_a_remote_fallback_model_does_not_inherit_the_local_model_s_log_lines(
-    site: Site,
-) -> None:
+async def test_a_free_model_on_loopback_may_be_a_proxy_and_gets_no_log_lines(site: Site) -> None:
     site.price["cheap"] = FREE
 
-    done = await site.run(script(LOGS), script(OVERVIEW, report()), send_logs=False)
+    await site.run(script([OVERVIEW, LOGS], report()), send_logs=False)
 
-    assert done.model == "strong"
-    assert "No space left" in site.sent("cheap")
-    assert "No space left" not in site.sent("strong")
-
-
-@pytest.mark.parametrize(
-    ("url", "name", "is_local"),
-    [
-        ("http://127.0.0.1:11434/v1", "qwen3", True),
-        ("http://127.0.0.1:11434/v1", "gpt-oss:120b-cloud", False),
-        ("https://llm.example/v1", "qwen3", False),
-    ],
-)
-@only_openai
-async def test_only_a_free_model_on_this_machine_is_local(
-    site: Site, url: str, name: str, is_local: bool
-) -> None:
-    offers = chat_offers(
-        LlmConfig(url=url), {ModelTier.CHEAP: PricedModel(site.client(name), name, FREE)}
-    )
-
-    assert offers[ModelTier.CHEAP].is_local == is_local
+    assert "No space left" not in site.sent()
 
 
 async def test_the_worker_itself_refuses_tools_with_log_lines(site: Site) -> None:

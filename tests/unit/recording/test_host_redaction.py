@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import re
 
 import pytest
 
@@ -266,3 +267,13 @@ def test_a_site_whose_name_suggests_a_secret_stays(template, name):
     found = redacted(text, secret, conclusions=[f"site {name}.example.test: up"])
 
     assert found == [text, f"{name} = <secret>"]
+
+
+def test_the_variables_of_a_task_and_of_a_function_are_masked():
+    variables = [{"name": "SENDER", "value": "w7qe2zk9"}, {"name": "HOST", "value": "db"}]
+    reply = {"environment": variables, "Variables": {"SENDER": "p3xv8mn1", "PORT": "80"}}
+    answers = [StoredAnswer("", "aws.call", "ecs:Describe", 0, to_json(reply))]
+
+    (found,) = HostRedactor().recording(HostRecording(Instant(0, 0), answers)).answers
+
+    assert str(from_json(found.value, {})) == re.sub("w7qe2zk9|p3xv8mn1", "<secret>", str(reply))

@@ -2,6 +2,8 @@
 
 import os
 import socket
+import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
@@ -231,3 +233,33 @@ def test_a_warning_after_a_missing_result_must_also_repeat(shared, codes, last):
     runs = [collector.collect(CheckContext(now_ms=1)).findings[0] for _ in range(2)]
     assert [it.check for it in runs] == ["command.unknown", "command.result"]
     assert runs[1].severity is last
+
+
+async def test_a_hung_plugin_and_its_children_end_with_the_process_that_ran_it(shared):
+    script = f"sleep 600 & echo $! >{shared}/new; mv {shared}/new {shared}/pid; wait"
+    code = f"from {__name__} import result_of; result_of('/bin/sh', '-c', {script!r})"
+    with subprocess.Popen([sys.executable, "-c", code]) as inspection:  # noqa: ASYNC220
+        await until((shared / "pid").exists)
+        inspection.kill()
+
+    pid = int((shared / "pid").read_text())
+    await until(lambda: read_process_state(pid) in (None, "Z"))
+
+
+def test_a_data_file_with_an_execute_bit_is_no_code_but_a_script_is(shared):
+    (data := shared / "export.csv").write_text("id,total\n")
+    data.chmod(0o777)
+    assert result_of("/bin/true", data).check == "command.result"
+
+    data.write_text("#!/bin/sh\n")
+    assert "other users can write" in reason_for_no_result("/bin/true", data)
+
+
+@pytest.mark.parametrize(
+    ("start", "reason"), [("#!/bin/sh\r\n", "Windows line ends"), ("#!/no/perl -w\n", "/no/perl")]
+)
+def test_a_script_that_cannot_start_is_not_called_missing(shared, start, reason):
+    (script := shared / "check").write_bytes(start.encode())
+    script.chmod(0o755)
+
+    assert reason in reason_for_no_result(script)
