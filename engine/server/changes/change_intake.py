@@ -27,12 +27,13 @@ from engine.changes.store.change_log import (
     read_coverage,
 )
 from engine.changes.tracker import object_ref
-from engine.changes.verdicts.ids import Reason
+from engine.changes.verdicts.ids import Reason, has_worked
+from engine.checks.acceptance import ACCEPTED, Acceptance
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
-from engine.consensus.state_machine.service_changes import last_healthy_change, updated_changes
+from engine.consensus.state_machine.service_changes import updated_changes
 from engine.consensus.state_machine.state import AgreedChange
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, encode
@@ -53,6 +54,7 @@ from engine.core.types import (
 from engine.remediation.resources.bindings import on_this_machine
 from engine.server.delivery.change_delivery import (
     ENGINE_SUBJECT,
+    Acceptances,
     AnnouncedChange,
     BatchReceipt,
     HealthyStates,
@@ -162,6 +164,8 @@ class ChangeIntake:
             self._write(partial(self._store_agreed, agreed, at_ms))
         if any(isinstance(it.operation, StepExecuted | UndoStepExecuted) for it in events):
             self._write(self._store_rollbacks)
+        if self._acceptances():
+            self._wake.set()
 
     async def run(self, bus: Bus) -> None:
         """Write the change log and exchange messages with the machines, until cancelled."""
@@ -171,6 +175,7 @@ class ChangeIntake:
             for agreed in changes:
                 self._write(partial(self._store_agreed, agreed, self._clock.unix_ms()))
         sent: dict[str, Digest] = {}
+        accepted = frozenset[Acceptance]()
         while True:
             self._wake.clear()
             self.flush()
@@ -180,8 +185,12 @@ class ChangeIntake:
                 await bus.publish(ENGINE_SUBJECT, encode(AnnouncedChange(change)))
             if (healthy := self._healthy_states()) != sent:
                 await bus.publish(ENGINE_SUBJECT, encode(HealthyStates(sent := healthy)))
+            # They are repeated while their mutes last, because a machine may miss a message.
+            earlier, accepted = accepted, self._acceptances()
+            if accepted or earlier:
+                await bus.publish(ENGINE_SUBJECT, msgspec.msgpack.encode(Acceptances(accepted)))
             try:
-                is_waiting = self._writes or self._announced
+                is_waiting = self._writes or self._announced or accepted
                 async with asyncio.timeout(RETRY_INTERVAL_S if is_waiting else IDLE_INTERVAL_S):
                     await self._wake.wait()
             except TimeoutError:
@@ -338,9 +347,17 @@ class ChangeIntake:
                 self._write(partial(_add_unmeasured, self._announced.pop(key), now_ms))
         return tuple(self._announced.values())
 
+    def _acceptances(self) -> frozenset[Acceptance]:
+        mutes = self._machine.mutes.items()
+        return frozenset(Acceptance(key, it.entry) for key, it in mutes if it.reason == ACCEPTED)
+
     def _healthy_states(self) -> dict[str, Digest]:
-        found = (last_healthy_change(self._machine, it) for it in self._machine.service_changes)
-        records = (it.record for it in found if it is not None)
+        changes = (it for each in self._machine.service_changes.values() for it in each)
+        records = (
+            it.record
+            for it in changes
+            if has_worked(it.verdict, it.reason) and it.reverted_by is None
+        )
         return {it.service: it.new for it in records if isinstance(it, ChangeObserved)}
 
     def _node_of(self, service: str) -> str:
