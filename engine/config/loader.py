@@ -38,7 +38,7 @@ from engine.core.aws.secret_references import SecretReference, parse_references
 from engine.core.codec import Malformed, digest_of, encode
 from engine.core.durations import parse_duration_s
 from engine.core.io.files import replace_file
-from engine.core.io.toml_files import read_toml
+from engine.core.io.toml_files import make_private, read_toml
 from engine.core.paths import DataPaths
 from engine.core.types import Policy, SignalKind
 from engine.host.command_safety import objection_to
@@ -481,6 +481,7 @@ def _parse(path: Path) -> tuple[EngineSettings, Manifest | None, AliasedToml]:
         page = "notifications" if "`$.tell" in str(error) else "operations"
         page = "notifications" if "[secrets]" in str(error) else page
         page = "fixes" if "`$.action" in str(error) else page
+        page = "checks" if "`$.checks" in str(error) else page
         raise Malformed(
             f"{path}: {file.as_written(error)}; see docs/how-to/{page}.md for the format"
         ) from None
@@ -633,6 +634,7 @@ def prepare(settings_file: Path, paths: DataPaths) -> EngineSettings:
         Malformed: A file is missing or invalid.
     """
     settings, manifest, rules = read_settings(settings_file)
+    make_private(settings_file)
     if not paths.genesis.exists():
         replace_file(paths.manifest, manifest_text(with_bindings(manifest, settings)))
         write_rules(rules, paths.policy)

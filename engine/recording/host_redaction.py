@@ -48,6 +48,7 @@ _WRITTEN_FIELD = re.compile(
 _LOG_FILE = re.compile(r"(?i)(?<![a-z])logs?(?:[/.]|$)|\.(?:out|err)$|/fd/")
 _LOG_ENTRY = re.compile(r"(?:[^\n]|\n(?=[ \t])){1,8000}")
 _REQUEST = re.compile(r'["\t][A-Z]{3,7}[ \t]\S+ HTTP/[\d.]+["\t] ?\d{3}\b')
+_STATEMENT = re.compile(r"(?i)\s*(?:select|insert|update|delete|(?:create|alter) (?:user|role)) ")
 _LOG_FIELD = re.compile(r'(?:(?! HTTP/)[^"\t])+')
 _ASSIGNMENT = re.compile(
     r"""(?:(?<![\w?&;$-])(?P<name>[A-Z][A-Z\d_]+)(?:=|: +)|(?i:\b(?:\w+_set_header|\w+gi_param|setenv|header_up|header set) +)"""
@@ -240,7 +241,7 @@ class HostRedactor:
         return line[:start] + line[start:].replace(secret, shown, 1) + rest
 
     def _line(self, line: str, kind: str, owner: str) -> str:
-        if LOG_LINE.match(line):
+        if LOG_LINE.match(line) or _STATEMENT.match(line):
             return self._entry(line)
         if (edited := self._editor(kind).document(line)) is not None:
             return edited

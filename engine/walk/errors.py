@@ -274,6 +274,6 @@ def quoted(error: LoggedError) -> str:
     line = found[1] if (found := _FASTCGI_MESSAGE.search(error.line)) else error.line
     # A trace on the same line would displace the message.
     line = line.partition(r"\nStack trace:")[0]
-    text, half = re.sub("[“”]", '"', redact_example(line)), MAX_QUOTE_CHARS // 2
+    text, half = redact_example(line), MAX_QUOTE_CHARS // 2
     # A wrapped error has its reason at the end.
     return f"“{text}”" if len(text) <= MAX_QUOTE_CHARS else f"“{text[:half]} … {text[-half:]}”"

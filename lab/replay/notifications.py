@@ -22,6 +22,7 @@ from engine.notify.channel import Notification
 from engine.notify.delivery import DeliveryAction
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.json_payload import body_of
+from engine.notify.page_text import for_page
 from engine.notify.warnings import WarningGrouper
 from engine.recording.file import IncidentRecording
 from engine.recording.inputs import Input
@@ -146,7 +147,8 @@ class VirtualEngine:
             state = (it.stage, it.revision, it.asked, it.cause_status, it.do)
             if self._sent.get(it.name) != state:
                 self._sent[it.name] = state
-                bodies.append(body_of(Notification(DeliveryAction.CHANGE, it, it.name), now_ms))
+                sent = Notification(DeliveryAction.CHANGE, for_page(it), it.name)
+                bodies.append(body_of(sent, now_ms))
         return bodies
 
     def screens(self, now_ms: int) -> ReplayedScreens:

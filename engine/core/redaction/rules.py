@@ -126,6 +126,7 @@ _LABELS = (
     (Level.LOG, _PERSONAL_NAME),
 )
 """The ends of the names whose values are masked, with the level from which they are."""
+_LABEL_HINTS = ("pass", "pwd", "secret", "token", "key", "cred", "cookie", "ssion", "ssn", "cvv", "pin")  # fmt: skip
 _CAUSE = (
     r"(?i:connection (?:refused|reset|timed out)|dial (?:tcp|udp|unix)|permission denied|no such |no space left"
     r"|context (?:deadline|canceled)|unexpected EOF|i/o timeout|timed out|too many |read-only file)"
@@ -159,7 +160,9 @@ class _LabelRule(Rule):
     """The rule for ``key=v``, ``"key": v``, ``:key => v`` and ``("key", "v")``."""
 
     def matches(self, text: str, level: Level) -> Iterator[re.Match[str]]:
-        position = 0
+        position, lower = 0, text.lower()
+        if level < Level.LOG and not any(map(lower.__contains__, _LABEL_HINTS)):
+            return
         while label := self.pattern.search(text, position):
             position = label.end()
             if label_level(label["name"]) > level:
@@ -315,7 +318,7 @@ _TOKENS = (
     # Keys and tokens of a known format. A search for "eyJ" itself would rescan the line each time.
     Rule(_OUTPUT, "private key", r"(?s)(?P<x>-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\Z))"),
     Rule(_OUTPUT, "eyj", r"(?<![\w-])(?P<x>(?P<head>[\w-]{11,}+)\.[\w-]{8,}+(?:\.[\w-]*+)?)", _web_token),
-    Rule(_OUTPUT, "akia|asia|agpa|aida|aroa|_|glpat-|xox|sk-|aiza|ya29.|:aa|%3aaa|sg.",
+    Rule(_OUTPUT, "akia|asia|agpa|aida|aroa|ghp_|gho_|ghu_|ghs_|ghr_|_pat_|_live_|_test_|npm_|glpat-|xox|sk-|aiza|ya29.|:aa|%3aaa|sg.",
         r"\b(?P<x>(?:AKIA|ASIA|AGPA|AIDA|AROA)[A-Z0-9]{16}|gh[pousr]_[A-Za-z0-9]{20,}|github_pat_\w{20,}|glpat-[\w-]{16,}"
         r"|xox[abeprs]-[\w-]{10,}|[spr]k_(?:live|test)_[A-Za-z0-9]{10,}|sk-[\w-]{20,}|AIza[\w-]{30,}|ya29\.[\w-]{20,}"
         r"|\d{8,12}(?::|%3A)AA[\w-]{30,}|npm_[A-Za-z0-9]{30,}|SG\.[\w-]{16,}\.[\w-]{16,})", _if(_is_token)),
@@ -396,7 +399,7 @@ _RULES = (
     # Personal data. The second form of a card's number has a wrong checksum, as after a typo.
     Rule(_TELEMETRY, "@|%40", r"(?<![\w.+-])(?P<x>[\w.+-]{1,64}(?:@|%40)(?:[A-Za-z0-9-]{1,63}\.)+"
         r"(?!(?:service|socket|timer|slice|target|mount|device)\b)[A-Za-z]{2,24})\b", "<mail>"),
-    Rule(_TELEMETRY, "", r"\b(?P<x>[A-Z]{2}\d{2}(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,3})?)\b", _if(_is_iban, "<account>")),
+    Rule(_TELEMETRY, "", r"(?P<x>[A-Z](?<!\w.)[A-Z]\d{2}(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,3})?)\b", _if(_is_iban, "<account>")),
     Rule(_TELEMETRY, "", r"(?P<x>[2-6](?<![\w.-].)(?:[ -]?\d){12,18})(?![\w-]|\.\d)", _if(_is_card, "<card>")),
     Rule(_SETTING, "", r"(?<![\w.-])(?P<x>[3-6]\d{3}(?P<gap>[ -]?)\d{4}(?P=gap)\d{4}(?P=gap)\d{3,4})(?![\w-])", "<card>"),
     Rule(_TELEMETRY, "-", r"(?<![\w-])(?!000|666|9\d\d)(?P<x>\d{3}-(?!00)\d{2}-(?!0000)\d{4})(?![\w-])", "<person>"),

@@ -212,8 +212,9 @@ def test_invalid_settings_are_rejected(tmp_path, keys, error):
     path = tmp_path / "settings.toml"
     service = '[[service]]\nname = "shop"\nhealth = "tcp://127.0.0.1:1"\n'
     path.write_text(f'{service}[[checks.command]]\nname = "own"\n{keys}\n')
-    with pytest.raises(Malformed, match=error):
+    with pytest.raises(Malformed, match=error) as raised:
         read_settings(path)
+    assert "operations.md" not in str(raised.value)
 
 
 def test_a_child_in_another_process_group_does_not_hide_the_result(shared):
