@@ -14,10 +14,10 @@ from engine.cli.submit import fetch_config_status, resolve_service, submit_and_w
 from engine.consensus.cluster.operator_requests import DescribeChangeRequest
 from engine.core.installation import COMMAND
 from engine.core.ledger_texts import redact_operation
+from engine.core.redaction import redact
 from engine.core.types import ChangeDeclared, ChangeKind, CommandId, ServiceName
 from engine.stream.changes import ShownChange
 from engine.summary.names import labelled_change
-from engine.telemetry.redaction import redact
 
 __all__ = ["add_arguments", "run"]
 

@@ -419,7 +419,7 @@ def _fleet_name(services: Sequence["DiscoveredService"]) -> str:
 
 
 def _job_lines() -> list[str]:
-    from engine.telemetry.log_redaction import printable
+    from engine.core.redaction import printable
     from engine.work.read.jobs import own_jobs
 
     jobs, gaps = own_jobs()

@@ -17,6 +17,7 @@ from engine.core.aws.bindings import AutoScalingGroup, EcsService, LambdaAlias
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.toml_files import toml_text
+from engine.core.redaction import printable
 from engine.integrations.aws.binding import AwsResource
 from engine.integrations.aws.cost import monthly_usd
 from engine.integrations.aws.find import Discovery, discover
@@ -26,7 +27,6 @@ from engine.integrations.aws.rights import fix_policies, read_policy
 from engine.integrations.aws.scope import AwsConfig
 from engine.integrations.aws.survey import Survey
 from engine.server.account_inspection import NOTHING_FOUND, service_names
-from engine.telemetry.log_redaction import printable
 from engine.topology.tree import tree_lines, tree_of
 
 MAX_RESOURCES = 200

@@ -5,10 +5,10 @@ import aiohttp
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.config.loader import ProbeConfig
 from engine.core.installation import COMMAND
+from engine.core.redaction import redact
 from engine.telemetry.adapters.health_probe import probe
 from engine.telemetry.adapters.health_tls import Trust
 from engine.telemetry.probe_schedule import REQUEST_TIMEOUT_MS
-from engine.telemetry.redaction import redact
 from engine.telemetry.samples import HealthCheckResult
 
 

@@ -15,13 +15,13 @@ from engine.cli.engine_state import connected_link
 from engine.cli.node_selection import local_node_links
 from engine.cli.service_argument import service_argument
 from engine.core.installation import COMMAND
+from engine.core.redaction import printable
 from engine.stream.inventories import from_answer
 from engine.stream.local_instances import EngineLocator
 from engine.stream.queries import InventoryQuery, QueryFailed
 from engine.stream.remote import RemoteEngine
 from engine.stream.service_names import row_named
 from engine.stream.state import Health, ServiceRow
-from engine.telemetry.log_redaction import printable
 
 __all__ = ["add_arguments", "run"]
 

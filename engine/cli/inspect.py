@@ -117,9 +117,9 @@ def run(args: argparse.Namespace) -> int:
     from engine.changes.machine.recent import describe_host_changes
     from engine.checks.printing import InspectionStatus, overall_status, report_data, report_lines
     from engine.core.codec import Malformed
+    from engine.core.redaction import printable
     from engine.host.local import HOST
     from engine.summary.inspection import cause_lines, causes_data
-    from engine.telemetry.log_redaction import printable
 
     try:
         found, notice = _inspection(args)

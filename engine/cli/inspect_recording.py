@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from engine.core.codec import Malformed
+from engine.core.redaction import printable
 from engine.recording.inspection_file import read_inspection, write_inspection
 from engine.server.inspection import Inspection
 from engine.server.recorded_inspection import (
@@ -14,7 +15,6 @@ from engine.server.recorded_inspection import (
     record_inspection,
     replay_inspection,
 )
-from engine.telemetry.log_redaction import printable
 
 MAX_LISTED = 10
 CONTENTS = """\

@@ -19,6 +19,7 @@ from engine.cli.submit import fetch_config_status, submit_and_wait
 from engine.consensus.cluster.catalogues import decode_catalogue
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.core.redaction import printable
 from engine.core.types import MAX_TEXT, MuteEnded, MuteKind, MuteOrigin, MuteStarted
 from engine.core.types.mutes import MAX_MUTE_MS
 from engine.stream.local_instances import EngineLocator
@@ -26,7 +27,6 @@ from engine.stream.mutes import IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mut
 from engine.stream.remote import RemoteEngine
 from engine.stream.service_names import row_named
 from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
-from engine.telemetry.log_redaction import printable
 
 __all__ = ["add_accept_arguments", "add_arguments", "add_unmute_arguments", "run"]
 

@@ -18,11 +18,11 @@ from engine.cli.program import PACKAGE
 from engine.cli.unit_paths import SYSTEM
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.core.redaction import printable
 from engine.incidents.views.status_report import fleet_status, status_lines, status_object
 from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
-from engine.telemetry.log_redaction import printable
 
 __all__ = ["add_arguments", "run"]
 

@@ -7,12 +7,12 @@ the closing delimiter.
 import re
 from typing import NamedTuple
 
+from engine.core.redaction import MAX_CHARACTERS, redact_export
 from engine.llm.answer_schema import schema_of
 from engine.llm.command_detection import without_commands
 from engine.llm.model import Prompt
 from engine.llm.request import ExternalQuote, LlmRequest, LlmTask
 from engine.llm.routes import ROUTES
-from engine.telemetry.redaction import MAX_CHARACTERS, redact_export
 
 MAX_PROMPT_CHARACTERS = 40_000
 """Maximum length of a prompt, which is about 10,000 tokens."""

@@ -42,6 +42,7 @@ from engine.core.codec import Malformed
 from engine.core.integrations import Role, integration_of
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND, OrchestratorPhase
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.core.redaction import redact_example
 from engine.diagnosis.inspection import InspectedCause, decide_inspection
 from engine.host.clock import HostClock
 from engine.host.processes import all_pids, arguments_of, name_of, parent_of
@@ -54,7 +55,6 @@ from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.crash_loops import STEADY_MS
 from engine.server.walks.machine_walks import run_walks
 from engine.server.walks.walked_services import described, log_command, walk_inputs
-from engine.telemetry.log_redaction import redact_example
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import SystemMap
 from engine.walk.model import StepResult, Walk, WalkedService

@@ -14,9 +14,9 @@ from engine.core.clock import Clock
 from engine.core.integrations import ExtensionPoint
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
+from engine.core.redaction import redact_example
 from engine.host.identity import own_pid
 from engine.platforms.log_tools import LOG_TOOLS, LogTool
-from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.logs import LineAssembler
 
 __all__ = [

@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from engine.core.redaction import redact_example
 from engine.core.truncate import truncate_middle
-from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.records import MAX_BODY
 from engine.telemetry.severity import is_frame, names_exception
 

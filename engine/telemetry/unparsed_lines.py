@@ -8,9 +8,8 @@ import re
 from collections import Counter
 from typing import NamedTuple
 
-from engine.telemetry.log_redaction import redact_example
+from engine.core.redaction import redact, redact_example
 from engine.telemetry.logs import mask
-from engine.telemetry.redaction import redact
 
 __all__ = ["LEVEL_HINT", "WRONG_LEVEL_HINT", "UnparsedLineTracker"]
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from engine.checks.model import CheckedObject
 from engine.checks.sites.catalogue import SECURITY_DENIAL
-from engine.telemetry.log_redaction import redact_example
+from engine.core.redaction import redact_example
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import shown
 from engine.walk.model import Cause, Denial

@@ -12,8 +12,8 @@ from typing import NamedTuple, cast
 
 import msgspec
 
+from engine.core.redaction import redact_example
 from engine.telemetry.levels import without_harmless
-from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import Address
 
 MAX_LINE_CHARS, MAX_MENTIONS, MAX_EXAMINED = 1_000, 4, 200

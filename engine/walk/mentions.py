@@ -11,7 +11,7 @@ from engine.checks.model import CheckedObject
 from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import LOST_LISTENER
 from engine.core.net.host_names import is_address
-from engine.telemetry.log_redaction import redact_example
+from engine.core.redaction import redact_example
 from engine.topology.proxy.model import Address
 from engine.walk.addresses import is_local, shown
 from engine.walk.denials import concerns, denial_cause

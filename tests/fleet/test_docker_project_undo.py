@@ -14,6 +14,7 @@ from engine.checks.collector import ServiceTarget
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import ActionHold
+from engine.core.redaction import redact_configuration
 from engine.core.types import OutcomeKind, RevertChange
 from engine.integrations.docker import replicas, restorer
 from engine.integrations.docker.binding import Compose
@@ -23,7 +24,6 @@ from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.summary.change_text import shown_change, undo_reminders
-from engine.telemetry.log_redaction import redact_configuration
 from tests.fleet import test_docker_changes as changes
 from tests.fleet.docker_machine import compose_tool
 

@@ -11,6 +11,7 @@ import pytest
 from engine.changes.settings import ChangesConfig
 from engine.changes.store.stored_tracker import StoredTracker
 from engine.checks.collector import CheckContext
+from engine.core.redaction import redact_configuration
 from engine.core.types import InstanceId, RollBack, RuntimeParameterKind, SetParameter
 from engine.integrations.kubernetes import change
 from engine.integrations.kubernetes.binding import Kubernetes
@@ -23,7 +24,6 @@ from engine.platforms.action_context import ActionContext
 from engine.platforms.permission import ACCOUNT
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.restore.differences import parts_to_restore, unrestored_names
-from engine.telemetry.log_redaction import redact_configuration
 from tests import gitops_objects as gitops
 from tests.fleet.api_server import PROGRAMS, running_api_server
 from tests.fleet.cluster import IMAGES, container, workload

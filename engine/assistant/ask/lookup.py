@@ -37,6 +37,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import STATE_HISTORY_FILE_NAME, DataPaths
+from engine.core.redaction import redact
 from engine.incidents.change_history import LATEST_MS, has_change_log, logged_changes
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.model import Postmortem
@@ -57,7 +58,6 @@ from engine.stream.past_incidents import PastIncident
 from engine.stream.state import ScreenState
 from engine.summary.change_text import without_texts
 from engine.summary.what_changed import LOOKBACK_MS
-from engine.telemetry.redaction import redact
 
 AROUND_MS = 3_000
 """Search window for a state snapshot, because not every second has one."""

@@ -27,6 +27,7 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import STATE_HISTORY_FILE_NAME
+from engine.core.redaction import redact_export
 from engine.incidents.postmortem.escaping import plain
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
@@ -37,7 +38,6 @@ from engine.incidents.runbooks.instance_search import InstanceRunbookSearch
 from engine.incidents.state_history import read_between
 from engine.llm.mcp.server import StructuredToolResult
 from engine.stream.past_incidents import PastIncident, PastIncidentFilter
-from engine.telemetry.redaction import redact_export
 
 S = TypeVar("S", bound=msgspec.Struct)
 LIVE_MS = 15_000

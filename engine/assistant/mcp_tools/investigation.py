@@ -10,13 +10,13 @@ import msgspec
 from engine.assistant.mcp_tools import arguments as takes
 from engine.assistant.mcp_tools import state_text
 from engine.assistant.mcp_tools.moment import Moment
+from engine.core.redaction import redact_example
 from engine.incidents.diagnostics.period import MAX_PERIOD_MS
 from engine.incidents.diagnostics.wording import clock_time, date_time, duration, joined
 from engine.stream import queries
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import Diagnostics, LogEntry, QueryFailed, ServiceDetails
 from engine.stream.state import Health, ServiceRow
-from engine.telemetry.log_redaction import redact_example
 
 LEAD_MS = 45_000
 """How long before an incident its period begins, because a fault precedes its detection."""

@@ -6,11 +6,10 @@ from typing import Any
 
 from engine.checks.traffic.saturation import RULE_PREFIX
 from engine.core.redacted_fields import redact_fields
+from engine.core.redaction import ADDRESS, redact_export
 from engine.incidents.postmortem.escaping import plain
 from engine.llm.toolbox import ToolResult
 from engine.stream.queries import Diagnostics
-from engine.telemetry.log_redaction import ADDRESS
-from engine.telemetry.redaction import redact_export
 
 MAX_CHARACTERS = 12_000
 """Maximum size of an investigation tool's text, about 4,000 tokens."""

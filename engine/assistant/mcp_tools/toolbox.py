@@ -4,6 +4,7 @@ import asyncio
 import itertools
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,8 @@ from engine.assistant.mcp_tools.proposal import ProposalArguments, ProposalTool
 from engine.assistant.mcp_tools.sources import MomentSource, incidents_at
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.redacted_fields import FieldRedactor
+from engine.core.redaction.prose import edit_quotations, without_free_text
 from engine.incidents.postmortem.history import IncidentHistory, ledger_at
 from engine.incidents.runbooks.incident_entries import is_confirmed_incident
 from engine.llm.mcp.server import McpResource, McpTool
@@ -168,6 +171,10 @@ class InstanceToolbox:
 
     async def _report(self, result_id: str, tool: McpTool[Any], given: object) -> ToolResult:
         found = await asyncio.to_thread(tool.call, given)
+        if tool.name in _QUOTING_TOOLS and not self._log_lines:
+            # A template still has an application's own words.
+            edit = partial(edit_quotations, edit=without_free_text)
+            found = FieldRedactor(edit=edit).redact(found)
         text = found if isinstance(found, str) else found.text
         return results.tool_result(
             result_id,

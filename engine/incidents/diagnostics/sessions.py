@@ -5,9 +5,9 @@ from collections.abc import Iterator, Sequence
 
 from engine.checks.datastores.sessions import MAX_SESSIONS, Session
 from engine.checks.wording import counted, duration
+from engine.core.redaction import redact_example
 from engine.incidents.diagnostics.wording import joined, when
 from engine.stream.queries import Diagnostics
-from engine.telemetry.log_redaction import redact_example
 
 MAX_CLIENTS = 10
 MAX_PER_CLIENT = 8

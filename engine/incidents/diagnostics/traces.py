@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass
 
+from engine.core.redaction import redact_example
 from engine.incidents.diagnostics.period import Period
 from engine.incidents.diagnostics.wording import number
 from engine.stream.queries import Diagnostics, TracesQuery
 from engine.telemetry.buffer import BufferedSecond
-from engine.telemetry.log_redaction import redact_example
 
 MAX_OPERATIONS = 5_000
 MAX_SHOWN = 25

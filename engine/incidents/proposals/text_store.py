@@ -7,9 +7,9 @@ from pathlib import Path
 import structlog
 
 from engine.core.io.sqlite_files import open_or_recreate_database, open_sqlite_readonly
+from engine.core.redaction import redact_example
 from engine.incidents.proposals.protocol import MAX_TEXT_CHARACTERS
 from engine.notify.message import to_plain_line
-from engine.telemetry.log_redaction import redact_example
 
 FILE_NAME = "proposal-texts.sqlite"
 MAX_ROWS = 1_000

@@ -1,7 +1,7 @@
 """The quotes and times in sentences about AWS. No I/O."""
 
 from engine.checks.wording import duration
-from engine.telemetry.log_redaction import redact_example
+from engine.core.redaction import redact_example
 
 MAX_QUOTE_CHARS = 220
 

@@ -7,12 +7,12 @@ from typing import Any
 
 import msgspec
 
+from engine.core.redaction import redact_configuration
 from engine.integrations.kubernetes import object_text
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.platforms import tools
 from engine.platforms.observed_state import StateUnavailableError
 from engine.stream.queries import Diagnostics, KubernetesQuery, QueryFailed
-from engine.telemetry.log_redaction import redact_configuration
 
 KUBECTL_TIMEOUT_S = 15.0
 

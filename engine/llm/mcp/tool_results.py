@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from engine.telemetry.redaction import redact
+from engine.core.redaction import redact
 
 MAX_LINES = 200
 MAX_CHARACTERS = 8_000

@@ -16,10 +16,10 @@ from engine.core.io.http_body import read_up_to
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
 from engine.core.process.supervisor import end
+from engine.core.redaction import redact_example
 from engine.llm.mcp import messages
 from engine.llm.mcp.messages import JsonRpcMessage
 from engine.llm.mcp.server_sent_events import SseParser
-from engine.telemetry.log_redaction import redact_example
 
 _INHERITED_VARIABLES = ("PATH", "HOME", "LANG")
 _SESSION, _VERSION = "Mcp-Session-Id", "MCP-Protocol-Version"

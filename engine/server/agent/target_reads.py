@@ -10,8 +10,8 @@ from engine.changes.masking import mask_label
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.scheduler import next_tick
+from engine.core.redaction import redact_configuration
 from engine.remediation.resources.bindings import LocalBinding
-from engine.telemetry.log_redaction import redact_configuration
 from engine.telemetry.samples import TargetObservation
 from engine.telemetry.target_readings import TARGET_READERS
 

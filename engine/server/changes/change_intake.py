@@ -38,6 +38,7 @@ from engine.consensus.state_machine.state import AgreedChange
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, encode
 from engine.core.interfaces import Bus
+from engine.core.redaction import redact_configuration
 from engine.core.types import (
     AuthorId,
     ChangeInitiator,
@@ -62,7 +63,6 @@ from engine.server.delivery.change_delivery import (
 )
 from engine.server.delivery.change_socket import records_changes
 from engine.telemetry.change_reports import ChangeReports
-from engine.telemetry.log_redaction import redact_configuration
 from engine.telemetry.promql.releases import ImageRelease
 from engine.telemetry.samples import ChangesObservation, Observation, StatusObservation
 

@@ -21,13 +21,13 @@ from engine.config.loader import EngineSettings, manifest_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
+from engine.core.redaction import redact_configuration
 from engine.remediation.resources.bindings import LocalBinding, on_this_machine
 from engine.server.changes.host_observers import host_observers
 from engine.server.changes.platform_observers import platform_observers
 from engine.server.checks.check_service import ProcessLookup, service_targets
 from engine.server.delivery.change_delivery import ChangeSender
 from engine.server.delivery.change_socket import records_changes, serve_change_socket
-from engine.telemetry.log_redaction import redact_configuration
 
 
 def machine_observers(

@@ -12,6 +12,7 @@ from engine.consensus.cluster.operator_requests import ChangeStatusRequest, Desc
 from engine.consensus.state_machine import IncidentStateMachine, service_changes
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
+from engine.core.redaction import redact
 from engine.core.types import ChangeJudged, ChangeKind, ServiceName
 from engine.incidents.change_history import changes_with_prefix, logged_changes
 from engine.incidents.change_status import ChangeStatus
@@ -27,7 +28,6 @@ from engine.summary.change_text import diff_excerpt, shown_change, undo_reminder
 from engine.summary.model import IncidentSummary  # noqa: TC001
 from engine.summary.names import command_name, label, labelled_change
 from engine.telemetry.change_reports import ChangeReports
-from engine.telemetry.redaction import redact
 
 MAX_STATUS_CHANGES = 16
 """Maximum number of changes in the reply to an operator, which has to fit into one message."""

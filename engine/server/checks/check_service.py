@@ -20,13 +20,13 @@ from engine.consensus.cluster.entry_points import user_facing_service
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
+from engine.core.redaction import redact_example
 from engine.remediation.resources.bindings import in_cloud
 from engine.server.checks.fleet_hosts import FleetHosts
 from engine.server.delivery.check_socket import has_checks, has_machine_checks, serve_check_socket
 from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
 from engine.server.walks.start_collector import StartCollector
 from engine.server.walks.walk_collector import MachineState, WalkCollector
-from engine.telemetry.log_redaction import redact_example
 from engine.topology.builder import known_connections
 from engine.walk.model import WalkedService
 from engine.work.collectors import work_collectors

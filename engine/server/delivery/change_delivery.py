@@ -86,8 +86,8 @@ class ChangeSender:
             QueryFailed: No part of the service is known.
         """
         from engine.changes.inventory import list_items
+        from engine.core.redaction import redact_configuration
         from engine.stream.inventories import as_answer
-        from engine.telemetry.log_redaction import redact_configuration
 
         known = self.recorder.stored.tracker.known() if self.recorder is not None else {}
         parts = [it for it in known.values() if it.service == service != HOST]

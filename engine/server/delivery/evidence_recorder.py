@@ -29,10 +29,10 @@ from engine.consensus.cluster.action_catalogue import tag_of
 from engine.core.clock import Clock
 from engine.core.interfaces import Bus
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.core.redaction import redact_example
 from engine.core.types import EvidenceSaved, IncidentKey, Repair
 from engine.remediation.actuator.actuator import EVIDENCE_TIMEOUT_S, Reporter
 from engine.server.delivery.change_delivery import ChangeSender
-from engine.telemetry.log_redaction import redact_example
 
 REQUEST_SUBJECT = "snapshots.engine"
 TOOL_MARGIN_S = 0.5

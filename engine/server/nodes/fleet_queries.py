@@ -15,6 +15,7 @@ from engine.consensus.cluster.instances import ENGINE_NODE, entry_named
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
+from engine.core.redaction import printable
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AuthorId
 from engine.incidents.views.status_report import fleet_status, status_lines, status_object
@@ -39,7 +40,6 @@ from engine.stream.queries import (
 from engine.stream.state import ScreenState
 from engine.summary.names import labelled_walk
 from engine.symptoms.probe_evidence import incident_probe_targets
-from engine.telemetry.log_redaction import printable
 from engine.topology.health import Availability
 from engine.walk.addresses import is_local, parsed
 from engine.walk.model import Step, StepResult, Walk

@@ -16,10 +16,10 @@ from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.core.io.bounded_json import JsonLimitExceeded
 from engine.core.net.host_names import is_address
+from engine.core.redaction import redact
 from engine.telemetry.levels import LEVEL_WORDS
 from engine.telemetry.namespaces import namespace_of
 from engine.telemetry.records import MAX_NAME, AlertRecord, Batch, label_digests
-from engine.telemetry.redaction import redact
 from engine.telemetry.service_names import ServiceNames
 
 SERVICE_LABELS = ("service", "job", "app")

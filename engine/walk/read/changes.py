@@ -11,6 +11,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
+from engine.core.redaction import printable
 from engine.host import clock
 from engine.host.files import is_same_file
 from engine.host.processes import (
@@ -24,7 +25,6 @@ from engine.host.processes import (
 )
 from engine.host.readings import reading
 from engine.host.users import User
-from engine.telemetry.log_redaction import printable
 from engine.walk.model import ChangedFile
 from engine.walk.read.paths import attributes_of, time_ago
 

@@ -6,11 +6,11 @@ from ipaddress import ip_address
 
 from engine.checks.datastores.read.processes import MAX_TCP_ROWS
 from engine.core.procfs.tcp import TcpState
+from engine.core.redaction import redact_example
 from engine.host import kernel
 from engine.host.files import status_or_none
 from engine.host.processes import all_pids, open_files, proc_path, socket_inodes
 from engine.host.procfs import read_process_stat, read_tcp_sockets
-from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import Address
 from engine.walk.model import Process
 

@@ -25,6 +25,7 @@ from engine.checks.sites.history import ProbeResult
 from engine.checks.sites.read.probes import probe_page, probe_replicas
 from engine.checks.sites.targets import PageTarget
 from engine.core.net.host_names import is_address
+from engine.core.redaction import redact_example
 from engine.host import clock
 from engine.host.files import read_text
 from engine.host.identity import own_pid, own_uid
@@ -41,7 +42,6 @@ from engine.host.processes import (
 from engine.host.procfs import read_process_stat, ticks_per_second
 from engine.host.readings import NotRecordedError, as_strand, reading
 from engine.host.users import User, process_user
-from engine.telemetry.log_redaction import redact_example
 from engine.topology.model import Site
 from engine.topology.proxy.container_records import ContainerRecord
 from engine.topology.proxy.files import ConfigFiles

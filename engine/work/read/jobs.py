@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
 from engine.checks.datastores.consumers import WorkerCommand
+from engine.core.redaction import redact_example
 from engine.host import clock
 from engine.host.readings import reading
-from engine.telemetry.log_redaction import redact_example
 from engine.walk.errors import MAX_LINE_CHARS
 from engine.work.jobs import MIN_OVERRUN_MS
 from engine.work.model import JOB_SOURCES, MAX_JOBS, JobDefinition, JobReading, JobRun, ScheduledJob

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Sequence
 from engine.checks.collector import ServiceTarget
 from engine.checks.evidence.model import ProcessState
 from engine.checks.evidence.read.workers import MAX_THREADS, WorkerReader
+from engine.core.redaction import redact_example
 from engine.host import clock, files
 from engine.host.processes import proc_path, proc_text, process_tree
 from engine.host.procfs import read_process_stat, ticks_per_second
-from engine.telemetry.log_redaction import redact_example
 from engine.walk.read.holders import awaited_lock
 from engine.walk.waits import awaited_peer, connecting_to, workers_of
 from engine.work.model import Wait

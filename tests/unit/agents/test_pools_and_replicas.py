@@ -17,11 +17,11 @@ from engine.checks.model import CheckedObject, CheckReport, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.checks.store_roles import Role, StoreRole
 from engine.checks.tracking import ReportBuilder
+from engine.core.redaction import redact_example
 from engine.core.types import RestartService, SignalId, SignalKind, StopQuery
 from engine.integrations.postgres.standby import Standby, StandbyHistory
 from engine.symptoms.full_databases import restarts_full_database
 from engine.symptoms.replication_logs import logs_only_replication
-from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.samples import LogObservation
 from tests.unit.agents.checked_site import DB, REDIS, WEB, WIKI, Site
 from tests.unit.agents.test_database_fixes import HOLDER, DatabaseSite

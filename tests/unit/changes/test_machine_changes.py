@@ -24,7 +24,7 @@ from engine.changes.read.machine.recent import recent_host_changes
 from engine.changes.settings import ChangesConfig
 from engine.changes.store.stored_tracker import StoredTracker
 from engine.checks.collector import CheckContext
-from engine.telemetry.log_redaction import redact_configuration
+from engine.core.redaction import redact_configuration
 
 HOUR_MS = 3_600_000
 ROOT_MOUNT = "20 1 8:1 / / rw,relatime - ext4 /dev/sda1 rw\n"

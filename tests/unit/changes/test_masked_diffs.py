@@ -14,8 +14,8 @@ from engine.changes.observer import ContentFormat, Part, PartsReading
 from engine.changes.settings import ChangesConfig
 from engine.changes.store.change_log import add_change
 from engine.changes.store.stored_tracker import StoredTracker
+from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeKind
-from engine.telemetry.log_redaction import redact_configuration
 
 TEXT, VARIABLES = ContentFormat.TEXT, ContentFormat.VARIABLES
 NAMED = (

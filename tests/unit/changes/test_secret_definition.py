@@ -9,9 +9,8 @@ import pytest
 from engine.changes.restored_secrets import removes_credential, restored_secrets
 from engine.changes.undo_risks import WEAKER_PROTECTION, undo_risks
 from engine.core.clock import SystemClock
+from engine.core.redaction import redact, redact_example
 from engine.telemetry.log_commands import CommandLog
-from engine.telemetry.log_redaction import redact_example
-from engine.telemetry.redaction import redact
 from tests.unit.changes.test_masked_diffs import NAMED, NAMED_VARIABLES, TEXT, VARIABLES, diff, part
 
 PASSWORDS = (

@@ -20,9 +20,9 @@ from engine.changes.store.stored_tracker import StoredTracker
 from engine.changes.tracker import MAX_CHANGES_PER_READING
 from engine.checks.collector import ServiceTarget
 from engine.consensus.cluster.finding_refs import is_valid_object
+from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeInitiator, ChangeKind, ChangeObserved, Digest
 from engine.server.data_dir.snapshot import files_to_back_up
-from engine.telemetry.log_redaction import redact_configuration
 
 MINUTE_MS, HOUR_MS = 60_000, 3_600_000
 SERVICES = (

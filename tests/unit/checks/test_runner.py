@@ -16,8 +16,8 @@ from engine.checks.model import CheckedObject, CheckFinding, CollectorStatus, Fi
 from engine.checks.runner import CheckScheduler
 from engine.checks.tracking import ReportBuilder
 from engine.core.clock import SystemClock
+from engine.core.redaction import redact_example
 from engine.server.delivery.check_socket import follow_checks, serve_check_socket
-from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.source_register import SourceRegister
 
 

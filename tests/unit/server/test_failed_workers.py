@@ -3,13 +3,13 @@
 import pytest
 
 from engine.core.lifecycle import UNEXPECTED_EXIT
+from engine.core.redaction import redact_example
 from engine.integrations.docker import state as docker
 from engine.integrations.docker.replicas import COMPLETED, DEPENDS_ON, has_quit
 from engine.integrations.systemd.exits import with_purpose
 from engine.platforms.observed_state import ObservedState
 from engine.server.inspection import _keeps_crashing
 from engine.server.walks.failing_work import failing_span_s
-from engine.telemetry.log_redaction import redact_example
 from engine.walk.errors import decisive_error
 from engine.walk.model import LogLine
 from tests.unit.remediation.orchestrators.test_systemd_on_demand import EXITED, look

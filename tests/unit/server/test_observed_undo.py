@@ -19,6 +19,7 @@ from engine.changes.store.stored_tracker import StoredTracker
 from engine.checks.collector import ServiceTarget
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
+from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeInitiator, Digest, OutcomeKind, RevertChange, ServiceName
 from engine.integrations.supervisord.binding import Supervisord
 from engine.remediation.actions.revert_change import RevertChangeHandler
@@ -26,7 +27,6 @@ from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.changes.host_observers import host_observers
-from engine.telemetry.log_redaction import redact_configuration
 from tests.programs import installed
 from tests.unit.remediation.actions.test_revert_change import interrupt
 from tests.until import until

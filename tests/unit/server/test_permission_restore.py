@@ -23,13 +23,13 @@ from engine.checks.collector import ServiceTarget
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
+from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeInitiator, OutcomeKind, RevertChange, ServiceName
 from engine.host.users import NOBODY, User
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
-from engine.telemetry.log_redaction import redact_configuration
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The observer reads /proc.")
 OTHER_USER = User(os.geteuid() + 1, os.getegid() + 1)

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.redaction import redact
+from engine.core.redaction import redact
 
 MOST_MISSED = 0.02
 MOST_WRONGLY_TAKEN = 0.01

@@ -13,8 +13,8 @@ from engine.checks.datastores.queues import stalled_worker
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckReport, CollectorStatus, FindingSeverity
+from engine.core.redaction import redact_example
 from engine.recording.host_redaction import HostRedactor
-from engine.telemetry.log_redaction import redact_example
 from engine.work.read.consumers import ConsumerReader
 from tests.unit.checks.datastores.servers import running, until
 

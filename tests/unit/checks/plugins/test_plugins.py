@@ -25,10 +25,10 @@ from engine.config.loader import read_settings
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Manifest, Objective
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.redaction import redact_example
 from engine.host.local import HOST
 from engine.host.procfs import read_process_state
 from engine.telemetry.check_results import CheckResults
-from engine.telemetry.log_redaction import redact_example
 from tests.until import until
 
 PLUGINS = Path("/usr/lib/nagios/plugins")

@@ -14,13 +14,13 @@ from engine.checks.synthetic.key_pairs import KEY_MISMATCH
 from engine.checks.synthetic.read import tls
 from engine.checks.synthetic.read.certificates import RESCAN_MS, CertificateCollector
 from engine.checks.synthetic.read.key_pairs import find_mismatches
+from engine.core.redaction import redact_example
 from engine.diagnosis.inspection import decide_inspection
 from engine.diagnosis.model import Strength
 from engine.host.recording import RecordingHost, ReplayingHost, observing
 from engine.recording.host_redaction import HostRedactor
 from engine.summary.builder import build_summary
 from engine.summary.formatting import headline
-from engine.telemetry.log_redaction import redact_example
 from engine.topology.proxy.model import ProxyConfig, VirtualHost
 from tests.programs import installed, require
 from tests.unit.agents.checked_site import CHECKS, PROXY

@@ -7,9 +7,9 @@ from engine.checks.collector import CollectorResult
 from engine.checks.tracking import ReportBuilder
 from engine.checks.traffic.blocking import address_rule
 from engine.checks.traffic.saturation import RULE_PREFIX
+from engine.core.redaction import redact_example
 from engine.incidents.diagnostics.machine import describe_reports
 from engine.stream.queries import Diagnostics
-from engine.telemetry.log_redaction import redact_example
 from tests.unit.checks.traffic.test_saturation import BOT, Site, flooded
 
 

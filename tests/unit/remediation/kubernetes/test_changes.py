@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.changes.diffs import masked_diff
 from engine.changes.observer import ChangeOwner
 from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.core.redaction import redact_configuration
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.changes import gitops, helm_releases
 from engine.integrations.kubernetes.changes.helm_releases import Contents, Revision
@@ -21,7 +22,6 @@ from engine.integrations.kubernetes.owners import (
     owner_from_metadata,
     remedy_for_workload,
 )
-from engine.telemetry.log_redaction import redact_configuration
 from tests.fleet.cluster import container, workload
 from tests.gitops_objects import (
     ARGO_MARKS,

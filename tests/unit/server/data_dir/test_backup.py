@@ -18,11 +18,11 @@ from engine.consensus.effects import MinViewRecord
 from engine.consensus.vote_log import VoteLog
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
+from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeKind
 from engine.server.data_dir.archive import HEADER_FILE, BackupHeader
 from engine.server.data_dir.backup import back_up
 from engine.server.data_dir.restore import restore
-from engine.telemetry.log_redaction import redact_configuration
 from tests.fleet.stored import FORMATS, unpacked
 
 MADE_MS = 1_766_000_000_000
