@@ -23,35 +23,39 @@ _TYPE = (
     r"(?:\w+(?:\.|::|\\))*(?:[A-Z]\w*)?(?:Error|Exception|Throwable|Fault|Timeout|Warning|Exit)\w*"
 )
 _HARMLESS = re.compile(
-    rf"<[a-z*]+>|\W+|{_TYPE}|[A-Z]\w*(?:(?:::|\\)\w+)+|(?:\w+\.){(2,)}[A-Z]\w*"
+    rf"<[a-z*]+>|\W+|{_TYPE}|[A-Z]\w*(?:(?:::|\\)\w+)+|(?:\w+\.){{2,}}[A-Z]\w*"
     # The codes of errors, and the names of variables
     r"|E(?:ACCES|PERM|PIPE|XIST|EXIST|INVAL|IO|ROFS|[MN]FILE|AGAIN|BUSY|ISDIR|DQUOT|PROTO|TIMEDOUT|(?:NO|CONN|ADDR|HOST|NET)[A-Z]+)"
     r"|[A-Z\d]+(?:_[A-Z\d]+)+|(?:AH|ORA-|MY-|P|TS|CS|E)\d{3,6}|HY\d{3}|\d\d[A-Z]\d\d|x509|utf-?8\w*"
     # Small numbers, quantities, versions, times, the addresses of servers, and calls
     r"|-?\d{1,3}(?:\.\d{1,3}){0,3}|\d+(?:\.\d+)?(?:[kKMG]i?B?|[mnµ]?s|%)|0x[\da-f]{1,12}|\d\d:\d\d:[\d.,]+Z?|i/o|I/O|HTTP/[\d.]+"
-    r"|(?:[\w.-]*[a-z.][\w.-]*|\[?[\da-f:]*:[\da-f]*\]?):\d{1,5}|[\w.$:>\\*-]+\(\)|(?:[a-z\d-]+\.){2,}[a-z]\w+"
+    r"|(?:[\w.-]*[a-z.][\w.-]*|\[?[\da-f:]*:[\da-f]*\]?):\d{1,5}|[\w.$:>\\*-]+\(\)|(?:[a-z\d-]+\.){2,}(?:[a-z]{2}|com|net|org|test|local|internal|dev|app|cloud|svc)"
 )
 _TOKEN = re.compile(
     r"""(?P<quote>(?<![\w])(?:\\?"[^"\n]*"|'[^'\n]*'(?!\w)|`[^'`\n]*['`]|\u2018[^\u2019\n]*\u2019))"""
-    r"|<[a-z*]+>|\[[\da-f:]+\]:\d+|[/$.]*\w(?:[\w/$\\@%+~#'.-]|::?(?=[\w/])|->|<(?:secret|value)>)*(?<![.'])(?:\(\))?"
+    # A time, a class whose name does not end in "Error", and a database's session
+    r"|(?P<harmless>(?:\d{1,4}[-/ ]\w{2,3}[-/ ]?\d{0,4}|(?:[A-Z][a-z]{2} ){1,2}[ \d]\d)[ T:]+\d\d?:\d\d:[\d.,]+Z?(?: ?\+?\d{4})?"
+    r"|^(?:\w+\.)*(?:[A-Z][a-z\d]+){2,}(?=: )|\w+@\w+(?= [A-Z]+: )|\d+:tid \d+)"
+    # A date or a phone number, and any other word
+    r"|\d+(?:[ /-]\d+){2,}(?![\w:.])|<[a-z*]+>|\[[\da-f:]+\]:\d+|[/$.]*\w(?:[\w/$\\@%+~#'.-]|::?(?=[\w/])|->|<(?:secret|value)>)*(?<![.'])(?:\(\))?"
 )
-_HEAD = re.compile(
-    r"(?:\[?\d{4}[-/]\d\d[-/]\d\d[ T][\d:.,+Z]+)?(?:(?:\w+\.)*(?:[A-Z][a-z\d]+){2,}(?=: ))?"
-)
-"""The time of a line, and a class whose name does not end in "Error"."""
-_NUMBERS = re.compile(r"(?<![\w:.])\d+(?:[ /-]\d+){2,}(?![\w:.])")
-"""A date or a phone number."""
 _CLAUSE_END = re.compile(r"[:;.!?|\]](?:\s|$)|\s[-(\[]|[(\[]$|\)")
 _NAMES_OBJECT = re.compile(
-    r"(?i)(?:\b(?:table|column|relation|constraint|index|schema|database|role|sequence|function|method|class|module"
-    r"|package|attribute|property|variable|constant|directive|parameter|argument|option|setting|filter|template|type"
-    r"|command|extension|library|queue|image|container|unit|bean|placeholder|upstream|host|identifier)s?(?: named?)?"
-    r"|import(?: name)?|ENOTFOUND|EAI_AGAIN|lookup|resolve|server (?:at|on)|connect(?:ing|ion)? to|reading|invoke"
-    r"|(?:NameError: name|ReferenceError:|TypeError:|AttributeError:|UnknownHostException:)"
+    r"(?i)(?:\b(?:table|column|relation|constraint|schema|database|db|function|method|class|module|attribute|property"
+    r"|variable|constant|directive|(?:keyword|positional) argument|bean|placeholder|upstream|host)s?(?: named?)?"
+    r"|import(?: name)?|such file --|ENOTFOUND|EAI_AGAIN|lookup|resolve|server (?:at|on)|connect(?:ing|ion)? to|\(reading|invoke"
+    r"|NameError: name|ReferenceError:|UnknownHostException:|Invalid filter|FATAL: +role|find package"
     r"|(?-i:password authentication failed for user|Access denied for user|@))[:= (]*$"
 )
 """The words before the name of something in a program, a database or a network."""
-_NAME = re.compile(r"(?!.*://)[A-Za-z_$@][\w$./:\\@%-]{0,120}(?:\(\))?|[\d.]{7,15}|\W{1,3}")
+_AFTER_OBJECT = re.compile(
+    r" (?:object|and '|directive|is defined|is not (?:a function|a constructor|iterable))|: (?:command )?not found"
+)
+_CODE_NAME = re.compile(
+    r"(?i)(?:parameter|argument|option|setting|index|extension|library|template|image|unit|queue|role|type)[:= ]*$"
+)
+"""The words before something that is a name only if it is spelt like one in a program."""
+_NAME = re.compile(r"(?!.*://)[A-Za-z_$@][\w$./:\\@%=-]{0,120}(?:\(\))?|[\d.]{7,15}|\W{1,3}")
 _BEFORE_NUMBER = re.compile(
     r"(?i)(?:\b(?:port|line|pid|process|errno|error|code|size of|limit of)[ =:]+|[(\[])$"
 )
@@ -89,6 +93,8 @@ def _vocabulary() -> frozenset[str]:
 
 def is_technical(text: str) -> bool:
     """Check whether a word, or each part of one such as ``max_clients``, is in the vocabulary of errors."""
+    if text.lower() in _vocabulary():
+        return True
     for part in re.findall(r"[A-Z]+(?![a-z])|[^\W\d_][a-z']*|\d{4,}", text):
         word = part.lower()
         stem = _ENDING.sub("", word)
@@ -103,17 +109,14 @@ def without_free_text(line: str) -> str:
     """Return a line of a log with its types, places and technical errors, but without values and other text."""
     if _FRAME.fullmatch(line := line[:MAX_LINE_CHARS]):
         return line
-    head = _HEAD.match(line)
-    assert head is not None
-    line = head[0] + _NUMBERS.sub(VALUE, line[head.end() :])
-    pieces, clause, end = list[str](), list[tuple[str, re.Match[str]]](), head.end()
-    for token in _TOKEN.finditer(line, end):
+    pieces, clause, end = list[str](), list[tuple[str, re.Match[str]]](), 0
+    for token in _TOKEN.finditer(line):
         gap, end = line[end : token.start()], token.end()
         if clause and _CLAUSE_END.search(gap):
             pieces.append(_clause(clause))
             clause = []
         clause.append((gap, token))
-    shown = "".join((head[0], *pieces, _clause(clause), line[end:]))
+    shown = "".join((*pieces, _clause(clause), line[end:]))
     return re.sub(rf"{TEXT}(?:[\s:;,.-]+{TEXT})+", TEXT, shown)
 
 
@@ -140,7 +143,7 @@ def _clause(tokens: list[tuple[str, re.Match[str]]]) -> str:
     for it in shown:
         piece = (
             it
-            if re.fullmatch(rf"{_TYPE}|ERROR|FATAL|CRITICAL", it) or _PLACE.fullmatch(it)
+            if re.fullmatch(rf"{_TYPE}|ERROR|FATAL|PANIC|CRITICAL", it) or _PLACE.fullmatch(it)
             else TEXT
         )
         kept += f" {piece}" if kept != tokens[0][0] else piece
@@ -156,32 +159,38 @@ def _token(token: re.Match[str]) -> str:
             r"\b(?:err(?:or)?|msg|message|reason|stderr)\W{1,3}$|(?:Error\(|\(\d+, )$", before
         ):
             return text[:start] + without_free_text(inner) + text[-start:]
-        is_type = token.string.startswith((" object", " and '"), token.end())
-        is_word = inner.istitle() and inner.isalpha() and not is_type and "lass" not in before
-        is_name = (
-            (is_type or _NAMES_OBJECT.search(before)) and _NAME.fullmatch(inner) and not is_word
-        )
+        is_name = _is_name(token, before, inner)
         is_kept = (
             is_name
             or _HARMLESS.fullmatch(inner)
             or (re.fullmatch(r"[a-z]+", inner) and is_technical(inner))
         )
         return text[:start] + (inner if is_kept else _location(inner)) + text[-start:]
-    if _HARMLESS.fullmatch(text) or (_NAMES_OBJECT.search(before) and _is_identifier(token)):
+    if token["harmless"] or _HARMLESS.fullmatch(text) or _is_name(token, before, text):
         return text
     if text.isdigit():
         is_kept = _BEFORE_NUMBER.search(before) and len(text) < 6
         return text if is_kept or _AFTER_NUMBER.match(token.string, token.end()) else VALUE
-    if re.fullmatch(r"(?:[a-z]+/[a-z]+|[\w'.#:-]+)(?:\(\))?", text) and is_technical(text):
+    if re.fullmatch(r"(?![\d-]+$)(?:[a-z]+/[a-z]+|[\w'.#:-]+)(?:\(\))?", text) and is_technical(
+        text
+    ):
         return text
     return _location(text)
 
 
-def _is_identifier(token: re.Match[str]) -> bool:
-    """Check for a name without quotes: one that is no plain word, or that ends the statement about it."""
+def _is_name(token: re.Match[str], before: str, name: str) -> bool:
+    """Check whether the words around a token show that it names something in a program."""
     rest = token.string[token.end() :]
-    is_last = re.match(r"$|[:,)]| (?:on|is|does|not|in|for)\b", rest) and not token[0].istitle()
-    return bool(_NAME.fullmatch(token[0]) and (is_last or not token[0].isalpha()))
+    if not _NAME.fullmatch(name):
+        return False
+    if _AFTER_OBJECT.match(rest) or (
+        _CODE_NAME.search(before) and re.search(r"[_:]|[a-z][A-Z]", name)
+    ):
+        return True
+    # A plain word must end the statement about it, and a person's name has a capital.
+    is_last = token["quote"] or re.match(r"$|[:,)]| (?:on|is|does|not|in|for)\b", rest)
+    is_word = name.isalpha() and (not is_last or (name.istitle() and "lass" not in before))
+    return bool(_NAMES_OBJECT.search(before)) and not is_word
 
 
 def _location(text: str) -> str:
@@ -189,7 +198,9 @@ def _location(text: str) -> str:
     found = re.fullmatch(
         r"([a-z+]+://[^/\s]*|unix:|\.{0,2}(?=/)|(?=[\w.-]+/))((?:[\w.<>-]*)/[^?\n]*)?(\?.*)?", text
     )
-    is_system_file = re.fullmatch(rf"[\w./@:+-]+(?:{_SYSTEM_FILE})(?::\d+)*(?::in)?", text)
+    is_system_file = re.fullmatch(
+        rf"[\w./@:+-]+(?:{_SYSTEM_FILE})(?::\d+)*(?::\w+(?:\(\))?)?", text
+    )
     if is_system_file or found is None:
         return text if is_system_file else VALUE
     # Users choose the names of documents and the ends of routes, and operators those of the top directories.
