@@ -287,6 +287,8 @@ def _secrets_of_text(text: str) -> Iterator[tuple[str, str]]:
         yield "", text[before.end() :]
     while found := _named_secret(text):
         head, _, rest = found
+        if before := _VALUE_BEFORE_NAME.search(head):
+            yield from (("", _bare(it)) for it in _QUOTED.findall(head, before.end() - 1))
         quoted = _QUOTED.match(rest)
         following = _NEXT_SETTING.search(rest, quoted.end() if quoted else 0)
         end = following.start() if following else len(rest)

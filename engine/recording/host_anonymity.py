@@ -44,7 +44,7 @@ class StandIns:
                 for found in _ADDRESS.finditer(line):
                     address = parsed_address(found[0])
                     if is_logged and is_client(found):
-                        self._clients.add(found[0])
+                        self._clients.add(found[0].removeprefix("::ffff:"))
                     elif address and ((is_file and not is_logged) or not address.is_global):
                         self._kept.add(found[0])
             return text

@@ -18,7 +18,6 @@ from engine.changes.masking import named_secrets
 from engine.core.redaction import MASK, printable, redact_example, redact_export, redact_output
 from engine.core.redaction.names import (
     MIN_SECRET_CHARS,
-    SECRET_HINT,
     announces_identifier,
     holds_credential,
     is_harmless_under_secret_name,
@@ -213,10 +212,9 @@ class HostRedactor:
     def _settings(self, text: str, kind: str, owner: str = "") -> str:
         pieces = _SEPARATOR.split(self._own_words.sub(_disguised, text))
         lines = pieces[::2]
-        if SECRET_HINT.search(text) or "@" in text or "secure_link" in text:
-            for index, name, secret in named_secrets([_suspect(it) for it in lines]):
-                if not _is_section(lines, index):
-                    lines[index] = self._without_setting(lines[index], name, secret)
+        for index, name, secret in named_secrets([_suspect(it) for it in lines]):
+            if not _is_section(lines, index):
+                lines[index] = self._without_setting(lines[index], name, secret)
         lines = self._words(lines) if "\0" in text else lines
         pieces[::2] = (self._line(it, kind, owner) for it in lines)
         shown = self._edits[text] = _undisguised("".join(pieces))

@@ -1,0 +1,44 @@
+"""A recording has nothing that a diff or a quoted log line masks."""
+
+import json
+
+import pytest
+
+from engine.host.readings import Instant
+from engine.host.recording import HostRecording, StoredAnswer
+from engine.host.values import to_json
+from engine.recording.host_redaction import HostRedactor
+from tests.unit.changes.test_masked_diffs import NAMED, NAMED_VARIABLES
+from tests.unit.changes.test_secret_definition import BY_PLACE, IN_MESSAGES, PASSWORDS, UNNAMED
+from tests.unit.telemetry.test_log_redaction import PRIVATE
+
+
+def recorded(reading: str, value: object) -> str:
+    answers = [StoredAnswer("", reading, ["/srv/file"], 0, to_json(value))]
+    return str(HostRedactor().recording(HostRecording(Instant(0, 0), answers)).answers)
+
+
+def forms_of(template: str, password: str) -> list[tuple[str, object]]:
+    """Return a setting in a file and, if it is a variable, in a process and in a container."""
+    text = template.replace("§", password)
+    if template not in (*NAMED_VARIABLES, *IN_MESSAGES) or not text.partition("=")[0].isupper():
+        return [("file.bytes", f"{text}\n")]
+    container = json.dumps({"Env": [text]}, ensure_ascii=False)
+    return [("file.bytes", f"{text}\n"), ("file.bytes", f"{text}\0"), ("docker.get", container)]
+
+
+@pytest.mark.parametrize("template", [*NAMED, *NAMED_VARIABLES, *BY_PLACE, *IN_MESSAGES, *UNNAMED])
+def test_a_password_in_a_setting(template: str) -> None:
+    is_named = template in (*NAMED, *NAMED_VARIABLES)
+    for password in (*PASSWORDS, *["correcthorse"] * is_named):
+        for reading, value in forms_of(template, password):
+            assert password not in recorded(reading, value)
+
+
+@pytest.mark.parametrize("marked", PRIVATE)
+def test_a_secret_or_a_personal_value_in_a_log(marked: str) -> None:
+    hidden = [part.partition("»")[0] for part in marked.split("«")[1:]]
+    line = marked.replace("«", "").replace("»", "")
+
+    for reading, value in (("log.part", line), ("test.program", json.dumps({"MESSAGE": line}))):
+        assert [it for it in hidden if it in recorded(reading, value)] == []
