@@ -27,5 +27,5 @@ class Acceptance(msgspec.Struct, frozen=True):
 
 
 def how_to_accept(name: str) -> str:
-    """Return the sentence to append to a finding that may describe an intended change."""
-    return f" If that is intended, run `{COMMAND} accept {name}`."
+    """Return the advice for a finding that may describe an intended change."""
+    return f"If that is intended, run `{COMMAND} accept {name}`."

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.stopwatch import Now
 from engine.agents.verify.shifted_baselines import (
-    is_route_relearned,
     is_slowness_learned,
     services_with_expiring_anomalies,
 )
@@ -103,9 +102,7 @@ class RecoveryEvidence:
         expiring = services_with_expiring_anomalies(self._window, now_ms) if incidents else ()
         for incident in incidents:
             services = scope_of(incident, self._machine.manifest).shows_at if expiring else ()
-            if any(it in expiring for it in services) or any(
-                map(is_route_relearned, failed[incident.key])
-            ):
+            if any(it in expiring for it in services):
                 self._relearned_ms[incident.key] = now_ms
         expired = {key for key, found in self._findings.expired.items() if found}
         expired |= {it.key for it in incidents if self._has_expired_alert(it, now_ms)}

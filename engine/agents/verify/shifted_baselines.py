@@ -1,9 +1,6 @@
 """Recognizes a fault that stops looking anomalous only because it has become the baseline. No I/O."""
 
 from engine.analysis.detection.bursts import MAX_BURST_BINS
-from engine.checks.traffic.cusum import WINDOW_MS
-from engine.checks.traffic.monitor import RELEARN_LATENCY_MS
-from engine.checks.traffic_readings import FailedRequests
 from engine.core.types import Anomaly, ServiceName, SignalKind
 from engine.symptoms.recovery import ALARM_PERMILLE
 from engine.symptoms.sustained_anomalies import find_sustained_anomalies
@@ -20,11 +17,6 @@ def services_with_expiring_anomalies(window: SlidingWindow, now_ms: int) -> set[
         for it in find_sustained_anomalies(window, window.manifest, now_ms)
         if it.samples >= MAX_BURST_BINS - MARGIN_BINS and it.likelihood_permille >= ALARM_PERMILLE
     }
-
-
-def is_route_relearned(failed: FailedRequests) -> bool:
-    """Check whether a route has been slow for so long that it gets a new mean duration."""
-    return not failed.status and failed.age_ms >= RELEARN_LATENCY_MS - WINDOW_MS
 
 
 def is_slowness_learned(anomaly: Anomaly, window: SlidingWindow) -> bool:

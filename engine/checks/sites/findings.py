@@ -177,8 +177,8 @@ def site_finding(
         check=SITE_DOWN.id,
         severity=_severity(history, once=once),
         object=CheckedObject("site", site.name),
-        summary=f"{site.name} is down ({request}: {result.detail}{origin})."
-        + (how_to_accept(site.name) if result.change else ""),
+        summary=f"{site.name} is down ({request}: {result.detail}{origin}).",
+        details=(how_to_accept(site.name),) if result.change else (),
         past_summary=f"{site.name} was down ({request}: {result.detail}{origin}).",
         next_command=shlex.join(command),
         service=backends[0] if len(backends) == 1 else "" if site.is_ingress else site.proxy,
@@ -216,13 +216,14 @@ def site_warnings(pages: Sequence[Page], *, once: bool) -> Iterator[CheckFinding
         )
     has_changed = result.change and (once or history.probed_ms > history.changed_ms > 0)
     if has_changed or (result.is_unusable and once and not failing):
-        hint = how_to_accept(target.site.name) if has_changed else ""
+        hint = f" {how_to_accept(target.site.name)}" if has_changed else ""
         yield replace(
             site_finding(target, history, result, once=once),
             check=(SITE_CHANGED if has_changed else SITE_DOWN).id,
             severity=FindingSeverity.WARNING,
             summary=f"{target.site.name} may be broken (GET {target.path}: {result.detail}).{hint}",
             past_summary="",
+            details=(),
             since_ms=0,
         )
 

@@ -8,6 +8,7 @@ from functools import partial
 
 import msgspec
 
+from engine.checks.acceptance import Acceptance
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.container_commands import exec_prefix
 from engine.checks.fix_readings import ClientBlock
@@ -30,6 +31,7 @@ from engine.checks.traffic.findings import (
     ALL_ROUTES,
     SAMPLING,
     LogContext,
+    accept_slow_routes,
     failed_requests,
     log_findings,
     unprobed_failures,
@@ -180,6 +182,7 @@ class TrafficCollector(Collector):
         self._watched = ClientWatch()
         self._visited = VisitedPages(ClientResolver(settings.trusted_proxies).address_of)
         self._ranked_ms = -RANK_PAGES_MS
+        self._accepted = frozenset[Acceptance]()
         self.has_run = threading.Event()
         # Any thread may read these four, because they are replaced and never changed.
         self.common_pages: Mapping[str, Sequence[VisitedPage]] = {}
@@ -200,6 +203,9 @@ class TrafficCollector(Collector):
             limit = MAX_LINES_PER_RUN // max(1, sum(it.is_busy for it in self._logs.values()))
             for log in self._logs.values():
                 self._read(log, context.now_ms, max(MIN_LINES_PER_LOG, limit))
+                for it in context.accepted - self._accepted:
+                    accept_slow_routes(log.monitor, self._context(log, context.now_ms), it)
+            self._accepted = context.accepted
             self.can_idle = not any(it.is_busy for it in self._logs.values())
             if self._counted_bin != context.now_ms // FINE_BIN_MS:
                 self._counted_bin = context.now_ms // FINE_BIN_MS

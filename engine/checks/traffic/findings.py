@@ -6,6 +6,7 @@ from math import sqrt
 
 import msgspec
 
+from engine.checks.acceptance import Acceptance, how_to_accept
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.traffic.clients import MAX_CLIENTS, verified_count
 from engine.checks.traffic.cusum import MAX_QUIET_MS, MIN_NORMAL_SHARE, CusumTest, Outcomes
@@ -76,8 +77,8 @@ LATENCY = Check(
     condition="The finding is critical if at least half of the requests to a route, a replica or "
     "the whole site have been slow for 20 s. A request is slow if it takes more than 1 s "
     "and more than five times the mean duration for its route. This check works only if "
-    "the access log records request durations. If requests stay slow for six hours, their "
-    "durations become the new baseline.",
+    "the access log records request durations. Slower durations become the new baseline only "
+    "with `accept SERVICE`.",
     unit=_UNIT,
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -153,6 +154,16 @@ def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
         hint = "The clients are behind a CDN. To count them, log X-Forwarded-For and set trusted_proxies."
         found = [msgspec.structs.replace(it, details=(*it.details, hint)) for it in found]
     return list(map(_led_by_site, found))
+
+
+def accept_slow_routes(monitor: LogMonitor, log: LogContext, acceptance: Acceptance) -> None:
+    """Make the durations of the slow routes that ``acceptance`` covers their new baseline."""
+    for series in (monitor.site, *monitor.upstreams.values(), *monitor.routes.values()):
+        episode = series.latency.episode
+        for route, upstream, _ in episode.total().labels if episode is not None else ():
+            services = (log.service, log.resolve(upstream).service)
+            if acceptance.covers(site_of(route) or log.site, services) and route in monitor.routes:
+                monitor.routes[route].accept_durations()
 
 
 def _led_by_site(finding: CheckFinding) -> CheckFinding:
@@ -466,7 +477,8 @@ def _latency_finding(rise: _Rise, log: LogContext) -> CheckFinding:
     finding = _finding(LATENCY, rise, log, summary, past)
     if rise.share < 0.5:
         return msgspec.structs.replace(finding, severity=FindingSeverity.INFO)
-    return finding
+    hint = how_to_accept(finding.site or finding.service)
+    return msgspec.structs.replace(finding, details=(hint, *finding.details))
 
 
 def _unserved(monitor: LogMonitor, log: LogContext) -> Iterator[CheckFinding]:

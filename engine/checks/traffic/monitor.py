@@ -57,8 +57,6 @@ SLOW_FACTOR = 5
 MIN_TIMED_REQUESTS = 8
 """Requests that a route needs before its mean duration is used."""
 MEAN_OVER_REQUESTS = 500
-RELEARN_LATENCY_MS = 6 * 3_600_000
-"""A route that has been slow for this long gets a new mean."""
 LONG_WAIT_MS = 3_000
 TIMEOUT_MS = 10_000
 """An unusually slow response that takes this long, and longer than the SLO allows, counts as failed.
@@ -138,6 +136,10 @@ class Series:
             self.mean_ms += (duration_ms - self.mean_ms) / self._timed
         return is_slow
 
+    def accept_durations(self) -> None:
+        """Learn the mean duration again from the next requests."""
+        self._timed = 0
+
     def update(self, now_ms: int, reading: Reading | None, weight: float, served_ms: int) -> None:
         """Add ``reading``, or None without requests. ``served_ms`` is the log's last success."""
         if reading is not None:
@@ -148,9 +150,6 @@ class Series:
             self.history.add(now_ms, counts, reading.durations_ms, weight, reading.internal_errors)
             self.errors.update(now_ms, reading.errors, served_ms)
             self.latency.update(now_ms, reading.latency, served_ms)
-            episode = self.latency.episode
-            if episode is not None and now_ms - episode.started_ms > RELEARN_LATENCY_MS:
-                self._timed = 0
             return
         for test in self.tests:
             if test.episode is not None:

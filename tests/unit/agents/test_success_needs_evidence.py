@@ -133,14 +133,6 @@ def test_a_site_that_comes_back_is_such_a_success_for_its_own_service(recovered)
     assert is_unverified(site) is (recovered != WORKER)
 
 
-@pytest.mark.parametrize("hours", [1, 6])
-def test_a_slow_route_that_gets_a_new_mean_has_not_recovered(hours: int) -> None:
-    site = restart_and_heal(failing_site(replace(CART, status=0, age_ms=hours * 3_600_000)))
-    site.failed = ()
-    site.run(20, step_s=2)
-    assert is_unverified(site) is (hours == 6)
-
-
 class ScriptedDetector(LiveDetector):
     anomalies: tuple[ActiveAnomaly, ...] = ()
 

@@ -43,7 +43,7 @@ def server():
         (directory / "www").mkdir()
         (directory / "www/index.html").write_text("hello")
         respond(directory / "app.cgi", 200)
-        respond(directory / "unused.cgi", 500)
+        respond(directory / "wiki.cgi", 500)
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]
         (directory / "conf").write_text(APACHE.replace("PORT", str(port)).replace("DIR", name))

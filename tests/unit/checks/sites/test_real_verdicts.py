@@ -283,7 +283,7 @@ def test_another_page_becomes_the_usual_one_only_when_a_person_accepts_it(server
         server.step(20 * 3_600_000)
         wait_until(lambda: server.step() and not server.probes._running)
     [found] = server.until(state)
-    assert "accept club.test" in found.summary
+    assert "accept club.test" in " ".join((found.summary, *found.details))
     assert (found.severity is FindingSeverity.CRITICAL) is (state == "down")
     server.accepted = frozenset({Acceptance("site:club.test", 2)})
     assert not server.until("up")

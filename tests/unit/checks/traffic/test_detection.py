@@ -6,6 +6,7 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
+from engine.checks.acceptance import Acceptance
 from engine.checks.collector import CheckContext, CollectorResult, ServiceTarget
 from engine.checks.model import CheckFinding, FindingSeverity
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
@@ -37,6 +38,7 @@ class Site:
         self.stream = AccessLogStream("proxy", "docker logs proxy")
         self.collector = TrafficCollector(TrafficConfig(), TrafficInputs([self.stream], slo_ms=500))
         self.result = CollectorResult()
+        self.accepted = frozenset[Acceptance]()
 
     def second(self, fault: Fault | None = None) -> list[CheckFinding]:
         """Simulate one second, and return the findings that would notify."""
@@ -57,7 +59,8 @@ class Site:
             ServiceTarget(name="proxy", calls=("web",)),
             ServiceTarget(name="web", pids=self.web_pids),
         )
-        self.result = self.collector.collect(CheckContext(now_ms=self.now_ms, services=services))
+        context = CheckContext(now_ms=self.now_ms, services=services, accepted=self.accepted)
+        self.result = self.collector.collect(context)
         return [it for it in self.result.findings if it.severity > FindingSeverity.INFO]
 
     def stays_quiet(self, seconds: int, fault: Fault | None = None) -> "Site":
@@ -189,6 +192,18 @@ def test_lasting_slowness_is_found_and_a_short_one_is_not() -> None:
     slow = change(ms=2_700)
     found = Site().stays_quiet(120).stays_quiet(12, slow).stays_quiet(120).finds(25, slow)
     assert (found.check, found.service) == ("traffic.latency", "web")
+
+
+def test_slowness_becomes_normal_only_when_a_person_accepts_it() -> None:
+    slow, site = change(ms=2_700), Site().stays_quiet(120)
+    assert "accept web" in site.finds(25, slow).details[0]
+    site.accepted = frozenset({Acceptance("service:other", 1)})
+    for _ in range(8 * 60):
+        site.now_ms += 57_000
+        found = [site.second(slow) for _ in range(3)][-1]
+    assert [it.check for it in found] == ["traffic.latency"]
+    site.accepted = frozenset({Acceptance("service:web", 2)})
+    assert not [site.second(slow) for _ in range(60)][-1]
 
 
 def test_a_route_that_is_always_slow_is_quiet() -> None:
