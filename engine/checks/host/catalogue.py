@@ -10,6 +10,7 @@ from engine.checks.host import (
     postponed,
     processes,
     services,
+    starts,
     tables,
 )
 from engine.checks.model import Check
@@ -26,4 +27,5 @@ CHECKS: tuple[Check, ...] = (
     *tables.CHECKS,
     *dns.CHECKS,
     *clock.CHECKS,
+    starts.START,
 )
