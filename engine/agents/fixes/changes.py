@@ -23,7 +23,7 @@ from engine.changes.undo_risks import (
     RESTORED_SECRET,
     merged_risks,
 )
-from engine.changes.verdicts.blame import Standing, Suspicion, change_evidence
+from engine.changes.verdicts.blame import Standing, Suspicion, change_evidence, settled_verdict
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.instances import siblings_of
@@ -162,7 +162,7 @@ class RevertRemedy(Remedy):
         has_passed = (
             own is not None
             and not own.is_requested
-            and own.judgement.verdict is ChangeVerdict.HEALTHY
+            and settled_verdict(own.judgement) is ChangeVerdict.HEALTHY
         )
         is_shared = own is not None and any(
             it.standing is Standing.BLAMED
