@@ -86,8 +86,8 @@ class CheckScheduler:
         self.changes: Callable[[], Hashable] = tuple
         """Returns a value that differs after the change log has recorded a change."""
         self.peers: Callable[[], Peers] = Peers
-        self.accepted = lambda: frozenset[Acceptance]()
         """Returns what the fleet's other machines have announced."""
+        self.accepted: Callable[[], frozenset[Acceptance]] = frozenset[Acceptance]
         self._probe_requests = 0
         self._has_first_run = asyncio.Event()
         self.on_change: Callable[[], None] = lambda: None

@@ -316,7 +316,8 @@ class ServiceMeter(msgspec.Struct):
 
     def _usage_before(self, resource: Resource) -> UsageTrend:
         """Return the usage in the previous state, or in an earlier one if that state was brief."""
-        trends = [_series(it, resource).trend for it in (self, *self.deployments)]
+        trends = [_series(self, resource).trend]
+        trends += (_series(it, resource).trend for it in self.deployments)
         return next((it for it in reversed(trends) if it.span_ms >= OWN_RESTART_MS), trends[-1])
 
     def _stopped_ms(self, loaded_ms: int) -> int:

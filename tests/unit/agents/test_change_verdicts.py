@@ -657,7 +657,7 @@ def test_a_requested_undo_of_a_healthy_change_waits_for_its_approval() -> None:
     assert [(it.change, it.has_migration) for it in site.reverted] == [(change.id, True)]
 
 
-@pytest.mark.parametrize(("respond", "verdict"), [(works, HEALTHY), (answers(500), UNHEALTHY)])
+@pytest.mark.parametrize(("respond", "verdict"), [(works, INCONCLUSIVE), (answers(500), UNHEALTHY)])
 def test_a_declared_change_is_judged_but_never_reverted(
     respond: Response, verdict: ChangeVerdict
 ) -> None:

@@ -28,8 +28,8 @@ def judged(after, minutes, found=NOTHING, before=0, **more):
     return judge_delayed(CHANGED, traffic, found, CHANGED + minutes * MINUTE)
 
 
-def test_only_requests_from_after_the_rollout_make_a_change_healthy():
-    assert verdict([0, 0], 4) is ChangeVerdict.HEALTHY
+def test_good_requests_after_the_rollout_show_that_a_change_works_but_not_its_latency():
+    assert judged([0, 0], 4)[:2] == (ChangeVerdict.INCONCLUSIVE, Reason.LATENCY_NOT_MEASURED)
     assert verdict([], 4) is None
     assert verdict([0, 0], 4, rollout_ms=2 * MINUTE) is None
     assert verdict([0, 0], 4, is_rolling_out=True) is None

@@ -23,6 +23,7 @@ from engine.changes.store.change_log import (
     read_changes,
 )
 from engine.changes.store.stored_tracker import StoredTracker
+from engine.checks.acceptance import ACCEPTED
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
 from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.cluster.catalogues import NEWEST
@@ -39,6 +40,8 @@ from engine.core.types import (
     ChangeVerdict,
     Digest,
     EnrolledRole,
+    MuteEnded,
+    MuteStarted,
     ObjectRef,
     ServiceName,
 )
@@ -50,7 +53,7 @@ from engine.server.nodes.reports import NodeTelemetryReport, encode_observations
 from engine.telemetry.log_redaction import redact_configuration
 from engine.telemetry.samples import ChangesObservation, Observation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.cluster_harness import AGENTS, MANIFEST, PAYMENTS, ClusterHarness, charter_with
+from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness, charter_with
 
 CLOCK = SystemClock()
 OTHER = ServiceName("gateway")
@@ -76,6 +79,8 @@ class FileObserver(Observer):
 
 class Installation:
     """A machine's recorder, and an engine that can be started later."""
+
+    sender: ChangeSender
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.log, self.pid = folder, folder / "changes.sqlite", 10
@@ -125,7 +130,7 @@ async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
     monkeypatch.setattr(runner, "TICK_S", 0.02)
     monkeypatch.setattr("engine.server.delivery.change_delivery.RESEND_INTERVAL_S", 0.05)
     made, sender = Installation(tmp_path), ChangeSender()
-    sender.recorder = made.recorder
+    sender.recorder, made.sender = made.recorder, sender
     async with serve_change_socket(tmp_path / "changes.sock", made.recorder):
         made.start(made.recorder.run())
         made.start(sender.run(made.bus, "actuator"))
@@ -322,3 +327,27 @@ def test_old_entries_and_then_old_diffs_make_room_for_30_days_of_entries(tmp_pat
     assert path.stat().st_size <= 1 << 20
     assert len(kept) == 100
     assert (len(kept[0].change.diff), kept[-1].change.diff) == (20_000, DIFF_DROPPED)
+
+
+async def test_a_rescan_returns_once_the_engine_has_stored_the_newest_change(
+    site: Installation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("engine.server.delivery.change_delivery.RESCAN_TIMEOUT_S", 60)
+    site.start_engine()
+    site.observer.path.write_text("workers = 2\n")
+
+    await site.sender.rescan(PAYMENTS)
+
+    assert [it.change.name for it in site.intake.recent] == ["app.conf"]
+
+
+async def test_an_acceptance_reaches_the_machine_and_ends_with_its_mute(site: Installation) -> None:
+    ledger, target = site.ledger, f"service:{PAYMENTS}"
+    site.start_engine()
+    ledger.say(OPERATOR, MuteStarted(ledger.command(), f"service:{OTHER}", 1, "moving it"))
+    site.intake.follow(ledger.say(OPERATOR, MuteStarted(ledger.command(), target, 1, ACCEPTED)), 1)
+    await until(lambda: site.sender.accepted)
+    assert [it.target for it in site.sender.accepted] == [target]
+
+    ledger.say(OPERATOR, MuteEnded(ledger.command(), target))
+    await until(lambda: not site.sender.accepted)
