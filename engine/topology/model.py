@@ -192,6 +192,10 @@ class RemoteUpstream(MapPart, frozen=True):
     service: str
 
 
+DISCOVERY_SUBJECT = "discovery of services"
+"""The subject of the omission that says that the whole scan has failed."""
+
+
 class Omission(MapPart, frozen=True):
     """Something that was left out of the map, or could not be read."""
 

@@ -57,17 +57,22 @@ def with_known_http(
     services: Sequence[DiscoveredService],
     texts: Mapping[str, ServiceTexts],
     own_addresses: Sequence[str] = (),
+    named: Sequence[Address] | None = None,
 ) -> DiscoveredService:
-    """Return ``service`` with the ports that may get a request. ``services`` need their virtual hosts."""
+    """Return ``service`` with the ports that may get a request. ``services`` need their virtual hosts.
+
+    A caller that examines many services passes ``named``, the result of ``named_addresses``.
+    """
 
     def is_at(address: Address, port: int) -> bool:
         if address.host in service.hosts:
             return address.port == service.inner_port(port)
-        is_local = _LOCAL_HOST.fullmatch(address.host) or address.host in own_addresses
-        return bool(is_local) and address.port == port
+        if address.port != port:
+            return False
+        return bool(_LOCAL_HOST.fullmatch(address.host)) or address.host in own_addresses
 
     own = texts.get(service.name, ServiceTexts())
-    named = [at for it in texts.values() for at in _urls_in(f"{it.command}\n{it.settings}")]
+    named = named_addresses(texts) if named is None else named
     stated = _stated_ports(service, own)
     locations = [at for it in services for host in it.virtual_hosts for at in host.locations]
     ports, proxied, without_front_page = list[int](), list[int](), list[int]()
@@ -87,6 +92,11 @@ def with_known_http(
         mounted_ports=tuple(without_front_page),
         proxied_ports=tuple(proxied),
     )
+
+
+def named_addresses(texts: Mapping[str, ServiceTexts]) -> list[Address]:
+    """Return the addresses of the HTTP URLs in the services' commands and settings."""
+    return [at for it in texts.values() for at in _urls_in(f"{it.command}\n{it.settings}")]
 
 
 def _is_public_http(route: Location) -> bool:

@@ -10,7 +10,7 @@ from itertools import islice, pairwise
 from msgspec.structs import replace
 
 from engine.config.discovery.capabilities import binding_of
-from engine.config.discovery.http_evidence import ServiceTexts, with_known_http
+from engine.config.discovery.http_evidence import ServiceTexts, named_addresses, with_known_http
 from engine.config.discovery.processes import listening_ports
 from engine.host.effects import ProgramTest
 from engine.host.file_ends import read_end
@@ -41,15 +41,15 @@ def with_http_ports(
         replace(it, virtual_hosts=config_of_processes(families[it.name]).hosts) for it in services
     ]
     texts = {it.name: _texts(it, families[it.name]) for it in services if it.pid}
-    addresses = local_addresses("self")
+    addresses, named = local_addresses("self"), named_addresses(texts)
 
     def examined(service: DiscoveredService) -> DiscoveredService:
-        found = with_known_http(service, services, texts, addresses)
+        found = with_known_http(service, services, texts, addresses, named)
         if found.http_ports or not (service.ports and service.pid) or kind_of(service.program)[1]:
             return found
         log = "\n".join(_logs(service, families[service.name])).lower()
-        logged = texts | {service.name: texts[service.name]._replace(log=log)}
-        return with_known_http(service, services, logged, addresses)
+        logged = {service.name: texts[service.name]._replace(log=log)}
+        return with_known_http(service, services, logged, addresses, named)
 
     return tuple(examined(it) for it in services if wanted is None or it.name in wanted)
 

@@ -5,8 +5,9 @@ Only processes that the current user may inspect are visible.
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Generator, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from pathlib import Path
 
 import msgspec
@@ -61,6 +62,7 @@ END_BYTES = 65_536
 _LISTENS = re.compile(r"--web\.listen-address(?:=|\0)([^\0]*:\d+)")
 _NO_LOG = b"\0"
 """Stands for the content of a file that is no log."""
+_SHARED_TABLES: ContextVar[dict[str, list[Socket]] | None] = ContextVar("tables", default=None)
 
 
 def with_processes(service: DiscoveredService, proc: Path = PROC) -> DiscoveredService:
@@ -252,7 +254,22 @@ def _socket_inodes(family: Iterable[int], proc: Path = PROC) -> set[int]:
 
 def _sockets(pid: int, proc: Path = PROC) -> Iterator[Socket]:
     """Return the listening and established TCP sockets in the network namespace of a process."""
-    return read("".join(read_tcp_lines(pid, proc)))
+    tables = _SHARED_TABLES.get()
+    if tables is None or not (network := link_target(proc / str(pid) / "ns" / "net")):
+        return read("".join(read_tcp_lines(pid, proc)))
+    if network not in tables:
+        tables[network] = list(read("".join(read_tcp_lines(pid, proc))))
+    return iter(tables[network])
+
+
+@contextmanager
+def shared_socket_tables() -> Generator[None]:
+    """Read each network namespace's TCP table only once in this context, instead of for each service."""
+    token = _SHARED_TABLES.set({})
+    try:
+        yield
+    finally:
+        _SHARED_TABLES.reset(token)
 
 
 def _network(pid: int) -> str:

@@ -30,7 +30,7 @@ from engine.summary.findings import failing_sites
 from engine.telemetry.check_results import REPORT_STALE_MS
 from engine.topology.builder import is_external, known_connections
 from engine.topology.health import Availability, ExternalHealth, SiteHealth
-from engine.topology.model import Service, Site, SystemMap
+from engine.topology.model import DISCOVERY_SUBJECT, Service, Site, SystemMap
 from engine.topology.nodes import combined
 from engine.topology.tree import branches, omission_lines, tree_of
 
@@ -187,6 +187,9 @@ def _why_stale(
             SITE_DOWN.id in it.checks and not it.is_unsupported for it in known[node].collectors
         ):
             yield f"The map of {where} has not been read."
+        elif (found := known[node].system_map) is not None:
+            failed = (it for it in found.omissions if it.subject == DISCOVERY_SUBJECT)
+            yield from (f"{it.reason.rstrip('.')} on {where}." for it in failed)
 
 
 def _incidents_by_site(state: ScreenState, findings: FindingsByIncident) -> dict[str, str]:

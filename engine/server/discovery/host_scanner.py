@@ -1,7 +1,7 @@
 """Scans the host for services that are new, gone or on another port."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -87,9 +87,11 @@ class HostScanner:
         for key in (*shown, *new):
             with suppress(*QUERY_ERRORS):
                 await self._remember(key, found[key])
-        for key in new & self._known.keys():
-            if not self._known[key].definition.is_transient:
-                shown[key] = await self._with_health(key, found)
+        joining = [
+            it for it in new & self._known.keys() if not self._known[it].definition.is_transient
+        ]
+        await self._search_health(joining, found)
+        shown |= {key: replace(found[key], health=self._known[key].health) for key in joining}
         effective = with_discovered_workloads(settings, fleet)
         self.health_ports, self.is_port_unconfirmed = set(), False
         moved = [
@@ -120,21 +122,32 @@ class HostScanner:
             return proc_link(service.pid, "fd/1").startswith(("/dev/pts/", "/dev/tty"))
         return self._known[key].definition.is_interactive and not service.ports
 
-    async def _with_health(
-        self, key: str, found: Mapping[str, DiscoveredService]
-    ) -> DiscoveredService:
-        known, service = self._known[key], found[key]
-        is_known = known.health and port_of(known.health) in service.ports
-        if service.ports and not is_known and known.health_searches < MAX_HEALTH_SEARCHES:
-            examined = await asyncio.to_thread(with_http_ports, [*found.values()], {service.name})
-            (asked,) = await with_open_ports(await with_health(await with_listeners(examined)))
+    async def _search_health(
+        self, keys: Iterable[str], found: Mapping[str, DiscoveredService]
+    ) -> None:
+        """Look for the health endpoints that are not known yet, and remember them."""
+        wanted: dict[str, str] = {}
+        for key in keys:
+            known, service = self._known[key], found[key]
+            is_known = known.health and port_of(known.health) in service.ports
+            if service.ports and not is_known and known.health_searches < MAX_HEALTH_SEARCHES:
+                wanted[service.name] = key
+        if not wanted:
+            return
+        # This reads every service of the host, so it runs once for all new ones.
+        for examined in await asyncio.to_thread(with_http_ports, [*found.values()], wanted):
+            (asked,) = await with_open_ports(await with_health(await with_listeners([examined])))
             if is_visited_directly(asked):
                 page = (await pages_of([asked])).get(asked.name)
                 # Only the URL is remembered, so a page that needs a Host header would fail.
                 asked = asked if page and page.host else with_front_page_check(asked, page)
-            known = replace(known, health=asked.health, health_searches=known.health_searches + 1)
-            self._known[key] = replace(known, beside_health=service.ports)
-        return replace(service, health=known.health)
+            key = wanted[examined.name]
+            self._known[key] = replace(
+                self._known[key],
+                health=asked.health,
+                health_searches=self._known[key].health_searches + 1,
+                beside_health=examined.ports,
+            )
 
     async def _gone(
         self,

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import structlog
 
+from engine.config.discovery.processes import shared_socket_tables
 from engine.config.host_changes import HostDifferences, HostScan, missing_calls
 from engine.config.loader import EngineSettings, with_discovered_workloads
 from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
@@ -13,7 +14,7 @@ from engine.core.types import WorkloadsChanged
 from engine.platforms.young_workers import MIN_WORKER_AGE_MS, SHORT_LIVED
 from engine.server.discovery.host_fingerprint import Fingerprint, FingerprintReader
 from engine.server.discovery.host_scanner import HostScanner, ended_processes
-from engine.topology.model import Connection, Omission
+from engine.topology.model import DISCOVERY_SUBJECT, Connection, Omission
 from engine.topology.references import References
 
 IDLE_SCAN_S = 600.0
@@ -39,6 +40,7 @@ class HostWatch:
         self._fingerprint = Fingerprint()
         self._inputs: object = None
         self._hints: object = None
+        self._failure: tuple[Omission, ...] = ()
         self._missing_s: dict[str, float] = {}
         self._scanned_s = self._opened_s = self._changed_s = float("-inf")
         self._interval_s = IDLE_SCAN_S
@@ -46,7 +48,7 @@ class HostWatch:
     @property
     def omissions(self) -> tuple[Omission, ...]:
         """What the last scan left out."""
-        return (*self._differences.postponed, *self._scanner.omissions)
+        return (*self._failure, *self._differences.postponed, *self._scanner.omissions)
 
     async def due(
         self,
@@ -78,11 +80,13 @@ class HostWatch:
         self._scanned_s, self._interval_s = now_s, CHANGED_SCAN_S
         try:
             async with asyncio.timeout(SCAN_TIMEOUT_S):
-                scan = await self._scanner.scan(settings, fleet, status)
-        except Exception:
+                with shared_socket_tables():
+                    scan = await self._scanner.scan(settings, fleet, status)
+            self._failure = ()
+        except Exception as error:
             # This process also executes fixes and freezes, so a broken scan must not end it.
             log.exception("host_not_scanned")
-            scan = HostScan()
+            scan, self._failure = HostScan(), (_failed_scan(error),)
         # No process changes when a service that is already down is deleted.
         missing = {it.workload for it in fleet.service if it.is_on_host} - scan.found.keys()
         self._missing_s = {it: self._missing_s.get(it, now_s) for it in missing}
@@ -118,3 +122,12 @@ class HostWatch:
             self._opened_s = now_s
             return True
         return self._scanner.is_port_unconfirmed and now_s - self._opened_s < PORT_RETRY_S
+
+
+def _failed_scan(error: Exception) -> Omission:
+    is_slow = isinstance(error, TimeoutError)
+    how = (
+        f"took more than {SCAN_TIMEOUT_S:.0f} s" if is_slow else f"failed ({type(error).__name__})"
+    )
+    reason = f"The last scan for services {how}, so new services are not monitored."
+    return Omission(subject=DISCOVERY_SUBJECT, reason=reason)

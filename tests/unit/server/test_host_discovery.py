@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 from msgspec.structs import replace
 
+from engine.config.discovery import processes
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.settings_diff import discovery_table_text, new_calls
 from engine.config.host_changes import BURST_EPOCHS, EPOCH_INTERVAL_S, FREE_MOVES_PER_HOUR
@@ -44,7 +45,7 @@ from engine.server.discovery import host_scanner
 from engine.server.discovery.host_fingerprint import Fingerprint, FingerprintReader
 from engine.server.discovery.host_watch import HostWatch
 from engine.server.telemetry.log_sources import LogSources
-from engine.topology.model import Connection, Provenance
+from engine.topology.model import DISCOVERY_SUBJECT, Connection, Provenance
 from engine.topology.proxy.model import Address
 from engine.topology.references import References
 from tests.cluster_harness import OPERATOR, ClusterHarness
@@ -562,3 +563,36 @@ async def test_a_user_unit_is_queried_as_its_owner(host, monkeypatch):
     assert "notes" in await host.after()
     host.delete("notes")
     assert "notes" not in await host.after()
+
+
+async def test_a_scan_reads_the_host_once_however_many_services_are_new(host, monkeypatch):
+    examinations, tables = [], []
+    examine = host_scanner.with_http_ports
+
+    def counted(services, wanted):
+        examinations.append(len(wanted))
+        return examine(services, wanted)
+
+    monkeypatch.setattr(host_scanner, "with_http_ports", counted)
+    monkeypatch.setattr(processes, "read_tcp_lines", lambda *_: tables.append(1) or ())
+    monkeypatch.setattr(processes, "link_target", lambda _: "net:[1]")
+    for number in range(30):
+        host.start(f"site{number}", ports=(20_000 + number,))
+
+    await host.after(3)
+
+    assert (host.scans, examinations, len(tables)) == (1, [30], 1)
+    assert len(await host.after(120)) == 32
+
+
+@pytest.mark.parametrize(("error", "words"), [(TimeoutError, "took more"), (KeyError, "failed")])
+async def test_a_failed_scan_is_reported_until_one_succeeds(host, monkeypatch, error, words):
+    with monkeypatch.context() as broken:
+        broken.setattr(host_scanner, "list_services", AsyncMock(side_effect=error))
+        await host.after(3)
+
+    (omission,) = host.watch.omissions
+    assert omission.subject == DISCOVERY_SUBJECT
+    assert words in omission.reason
+    await host.after()
+    assert not host.watch.omissions

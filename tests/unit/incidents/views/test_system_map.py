@@ -24,6 +24,7 @@ from engine.incidents.views.status_report import (
 from engine.incidents.views.system_map import MapView
 from engine.stream.state import Health, MuteRow
 from engine.stream.state_delta import diff
+from engine.topology.model import DISCOVERY_SUBJECT, Omission
 from engine.web.overview_page import overview_page
 from tests.mapped_fleet import BANK, NOW_MS, report, shown
 from tests.unit.agents.checked_site import FLEET
@@ -134,3 +135,12 @@ def test_a_site_whose_visitors_fail_is_not_counted_as_up():
     sites = (replace(first, is_degraded=True), replace(second, is_doubted=True), *rest)
     summary = next(status_lines(shown(replace(found, sites=sites))))
     assert f"Sites: 1 degraded, 1 unknown, {len(rest)} up." in summary
+
+
+def test_a_failed_scan_for_services_is_not_ok():
+    healthy = report()
+    failed = Omission(subject=DISCOVERY_SUBJECT, reason="The last scan for services failed.")
+    state = shown(replace(healthy, system_map=replace(healthy.system_map, omissions=(failed,))))
+
+    assert fleet_status(state) is FleetStatus.UNKNOWN
+    assert "The last scan for services failed" in list(status_lines(state))[1]
