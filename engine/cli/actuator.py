@@ -13,6 +13,7 @@ from engine.cli.component import (
     run_component,
 )
 from engine.cli.renamed_arguments import add_renamed_flag
+from engine.core.process.exit_record import recording_exit
 from engine.server.actuator.actuator_process import RemoteActuatorAddresses, run_actuator
 from engine.stream import local_instances
 
@@ -52,10 +53,10 @@ def run(args: argparse.Namespace) -> int:
         )
     prioritize(paths)
     registration = local_instances.register(paths, os.getpid()) if args.register else None
+    remote = RemoteActuatorAddresses(args.bus, args.door) if args.bus else None
     try:
-        return run_component(
-            run_actuator(paths, RemoteActuatorAddresses(args.bus, args.door) if args.bus else None)
-        )
+        with recording_exit(paths.teller, "actuator"):
+            return run_component(run_actuator(paths, remote))
     finally:
         if registration is not None:
             registration.unlink(missing_ok=True)

@@ -190,12 +190,12 @@ def find_instance(run_dir: Path | None) -> DataPaths:
     return live[0].paths
 
 
-def prioritize(paths: DataPaths) -> None:
-    """Raise this process's priority, unless it belongs to the demo, whose drills would inherit it."""
+def prioritize(paths: DataPaths, *, is_expendable: bool = True) -> None:
+    """Set this process's priorities, unless it belongs to the demo, whose drills would inherit it."""
     from engine.core.process.priority import raise_priority
 
     if paths.settings.exists():
-        raise_priority()
+        raise_priority(is_expendable=is_expendable)
 
 
 def run_component(
@@ -234,8 +234,10 @@ async def _until_asked_to_stop(
     part: Coroutine[None, None, None], outlast: Callable[[], Awaitable[None]] | None
 ) -> None:
     """Run a coroutine until the process is asked to stop, then cancel it and wait for its cleanup."""
+    from engine.core.process.daemon_thread import start_thread_pool
     from engine.core.process.parent_watch import shutdown_event
 
+    start_thread_pool()
     orphaned = asyncio.Event() if outlast is not None else None
     stop = shutdown_event(orphaned)
 

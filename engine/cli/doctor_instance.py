@@ -12,6 +12,7 @@ from engine.cli.doctor_ledger import ledger_faults
 from engine.cli.doctor_notify import unusable_secret
 from engine.cli.engine_state import read_state
 from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.cli.installed_units import installed_units
 from engine.cli.node_report import node_findings
 from engine.cli.program import PACKAGE
 from engine.cli.redundancy_report import redundancy_findings
@@ -20,7 +21,7 @@ from engine.config.loader import settings_of
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
-from engine.core.process.instance_lock import is_locked
+from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
 from engine.incidents.postmortem.escaping import plain
@@ -275,9 +276,11 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
             "then run `incident-commander fleet set FILE`, which prints the restart command "
             "(docs/how-to/notifications.md)",
         )
-    state = read_states(paths.processes).get("teller")
-    if state is None or not state.pid or not Path(f"/proc/{state.pid}").exists():
+    if not is_locked(paths.teller):
+        units = installed_units(paths)
         log = f"tail {paths.teller}/teller.err"
+        if units is not None and units.notifier.exists():
+            log = f"journalctl --unit {units.notifier.name}"
         return DoctorFinding(
             "notifications",
             DoctorStatus.MISSING,
@@ -286,7 +289,7 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
         )
     referenced = settings.secret_references("notify") if (settings := settings_of(paths)) else {}
     if orders.tell is not None and (
-        unusable := unusable_secret(orders.tell, state.pid, referenced)
+        unusable := unusable_secret(orders.tell, lock_holder_pid(paths.teller), referenced)
     ):
         return unusable
     return DoctorFinding("notifications", DoctorStatus.OK, f"sent through {', '.join(orders.ways)}")

@@ -5,6 +5,10 @@ import asyncio
 import os
 import pwd
 import shlex
+import sys
+import time
+from collections.abc import Generator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from engine.cli import CommandError
@@ -30,14 +34,17 @@ from engine.consensus.cluster.bootstrap import (
 )
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.genesis import ACTUATOR
+from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.net.access import ListenConfig, is_loopback
 from engine.core.net.certificates import own_certificate
 from engine.core.paths import DataPaths
 from engine.core.process import event_loop
+from engine.core.process.exit_record import describe_error, read_exits, record_exit, recording_exit
 from engine.core.process.instance_lock import acquire_instance_lock, lock_holder_pid, try_lock
 from engine.core.process.release import release_running, restart_if_requested
+from engine.core.process.supervisor import read_states
 from engine.core.process.terminal import ends_with_terminal
 from engine.core.signing import Ed25519Signer, KeyFileError
 from engine.core.types import AuthorId
@@ -49,13 +56,14 @@ from engine.server.data_dir.ownership import (
     reclaim_ownership,
 )
 from engine.server.isolation.processes import IsolatedProcesses
-from engine.server.start import OPERATOR, DistributedSetup, run_engine, start_launcher
+from engine.server.start import NOTIFIER, OPERATOR, DistributedSetup, run_engine, start_launcher
 from engine.stream import local_instances
 from engine.stream.remote_listener import request_remote_listener
 
 __all__ = ["add_arguments", "run"]
 
 DEFAULT_SIZE = 5
+PAGE_WAIT_S = 20.0
 KEY_BYTES = 32
 """Length of an Ed25519 public key."""
 
@@ -133,13 +141,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         parser,
         "--external",
         dest="elsewhere",
-        type=lambda text: ACTUATOR if text == ACTUATOR else agent_id(text),
+        type=lambda text: text if text in (ACTUATOR, NOTIFIER) else agent_id(text),
         action="append",
         default=[],
         metavar="ID",
         help=(
             "do not start the agent with this ID, because you run it separately; 'actuator' "
-            "skips the process that executes fixes; can be repeated"
+            "skips the process that executes fixes, and 'notifier' the one that sends pages; "
+            "can be repeated"
         ),
     )
     add_renamed_flag(
@@ -210,8 +219,35 @@ def run(args: argparse.Namespace) -> int:
     """Run the engine until standard input closes."""
     if args.hand_to is not None:
         return _change_owner(args)
-    isolated = _give_up_root(args) if getattr(args, "isolate", False) else None
-    paths, size = _prepare_instance(args)
+    with ExitStack() as at_exit:
+        isolated = _give_up_root(args) if getattr(args, "isolate", False) else None
+        paths, size = _prepare_instance(args, at_exit)
+        code = _serve(args, paths, size, isolated)
+    if isolated is None:  # Otherwise the service manager restarts the engine, as root.
+        restart_if_requested()
+    return code
+
+
+@contextmanager
+def _reporting_failure(paths: DataPaths) -> Generator[None]:
+    """Record how the engine exits. In a restart loop, give its own notifier the time to page.
+
+    A container's processes all end with the engine.
+    """
+    try:
+        with recording_exit(paths.teller, "engine"):
+            yield
+    except Exception:
+        is_looping = read_exits(paths.teller, "engine").loop_error(SystemClock().unix_ms())
+        notifier = read_states(paths.processes).get("teller")
+        if is_looping and notifier is not None and notifier.pid and not sys.stderr.isatty():
+            time.sleep(PAGE_WAIT_S)
+        raise
+
+
+def _serve(
+    args: argparse.Namespace, paths: DataPaths, size: int, isolated: IsolatedProcesses | None
+) -> int:
     if (settings := settings_of(paths)) and (
         settings.aws or settings.secrets or (settings.tell and settings.tell.sns)
     ):
@@ -245,13 +281,10 @@ def run(args: argparse.Namespace) -> int:
     release_running()  # Record the running release before another one can be installed.
     registration = _register(args, paths)
     try:
-        code = run_component(engine, event_loop.run)
+        return run_component(engine, event_loop.run)
     finally:
         if registration is not None:
             registration.unlink(missing_ok=True)
-    if isolated is None:  # Otherwise the service manager restarts the engine, as root.
-        restart_if_requested()
-    return code
 
 
 def _register(args: argparse.Namespace, paths: DataPaths) -> Path | None:
@@ -280,6 +313,13 @@ def _register(args: argparse.Namespace, paths: DataPaths) -> Path | None:
 
 def _is_single_task(args: argparse.Namespace) -> bool:
     return getattr(args, "single_task", False)
+
+
+def _take_over(paths: DataPaths, args: argparse.Namespace, at_exit: ExitStack) -> None:
+    """Become the data directory's only engine, whose end ``at_exit`` then records."""
+    if not args.bus:
+        _lock_data_dir(paths, args)
+    at_exit.enter_context(_reporting_failure(paths))
 
 
 def _lock_data_dir(paths: DataPaths, args: argparse.Namespace) -> None:
@@ -331,7 +371,11 @@ def _change_owner(args: argparse.Namespace) -> int:
     if paths.is_isolated and not isolates:
         reclaim_ownership(paths)
     close_to_other_users(paths)
-    paths, size = _prepare_instance(args)
+    try:
+        paths, size = _prepare_instance(args, ExitStack())
+    except CommandError as error:
+        record_exit(paths.teller, ACTUATOR, describe_error(error))  # It starts after this step.
+        raise
     if not isolates:
         give_to_engine_user(paths, account.pw_uid, account.pw_gid)
         return 0
@@ -351,7 +395,7 @@ def _bootstrap_as_root(paths: DataPaths, size: int) -> None:
     asyncio.run(bootstrap_cluster(paths, name, size, [OPERATOR], with_probe=False))
 
 
-def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
+def _prepare_instance(args: argparse.Namespace, at_exit: ExitStack) -> tuple[DataPaths, int]:
     """Return the data directory paths and the number of agents.
 
     If ``--config`` is given, first set up the data directory from that settings file.
@@ -370,15 +414,14 @@ def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
         if args.run_dir is None:
             raise CommandError("either --config FILE or --data-dir DIR is required", exit_code=2)
         paths = paths_of(args)
-        if not args.bus:
-            _lock_data_dir(paths, args)
+        _take_over(paths, args, at_exit)
         settings = settings_of(paths) if args.agents is None else None
         return paths, args.agents or (settings.agents if settings is not None else DEFAULT_SIZE)
     try:
         root = args.run_dir or data_dir_for(args.config)
         paths = DataPaths(root, private_dir_of(args)).make()
-        if not args.bus and args.hand_to is None:
-            _lock_data_dir(paths, args)  # Lock before rewriting its files.
+        if args.hand_to is None:
+            _take_over(paths, args, at_exit)  # Lock before rewriting its files.
         # With --owner, root would have to open the ledger of the engine's user.
         notes = [] if args.hand_to else [*pending_settings(paths, args.config).lines(args.config)]
         settings = prepare(args.config, paths)

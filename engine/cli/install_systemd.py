@@ -15,24 +15,33 @@ from typing import NamedTuple
 from engine.cli import CommandError
 from engine.cli.apply_settings import apply_fleet_if_changed
 from engine.cli.doctor_isolation import replaceable_files
-from engine.cli.installed_units import ACTUATOR_SUFFIX, InstalledUnits, with_isolation
+from engine.cli.installed_units import (
+    ACTUATOR_SUFFIX,
+    InstalledUnits,
+    notifier_unit_path,
+    with_isolation,
+    with_oom_defaults,
+)
 from engine.cli.instance_config import data_dir_for
 from engine.cli.launch import PROGRESS_INTERVAL_S, starting_line, still_starting_line
 from engine.cli.program import PACKAGE
 from engine.cli.prompts import TerminalPrompter
 from engine.cli.redacted_output import reveal
 from engine.cli.unit_files import (
+    ENVIRONMENT,
     GROUPS,
     USER,
     actuator_text,
     engine_text,
     mounts_for,
+    notifier_text,
     unit_text,
+    with_external_notifier,
 )
 from engine.cli.unit_paths import SYSTEM, engine_unit_path, node_unit_path, user_unit_dir
 from engine.config.loader import read_settings
 from engine.core.installation import COMMAND
-from engine.core.io.files import replace_file
+from engine.core.io.files import PRIVATE, replace_file
 from engine.core.paths import DataPaths
 from engine.platforms.registry import ORCHESTRATORS, binding_types
 from engine.remediation.resources.bindings import on_this_machine
@@ -80,7 +89,7 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     paths = DataPaths(data_dir_for(config))
     if is_root:
         require_no_linked_data(paths)
-    units = _system_units(config, paths) if is_root else [_user_unit(config)]
+    units = _system_units(config, paths) if is_root else _user_units(config, paths)
     for unit in units:
         print(f"\n{unit.file}:\n\n{reveal(unit.text)}", flush=True)
     new_user = is_root and not _has_user()
@@ -113,6 +122,7 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     for unit in units:
         unit.file.parent.mkdir(parents=True, exist_ok=True)
         replace_file(unit.file, unit.text, mode=0o644)
+    _copy_environment(main)
     _systemctl(*mode, "daemon-reload")
     _systemctl(*mode, "enable", "--quiet", main.name)
     print(starting_line(config), flush=True)
@@ -135,18 +145,24 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
 
 
 def restart_units(units: InstalledUnits, paths: DataPaths) -> None:
-    """Restart the engine and the actuator, after converting units that an earlier release wrote.
+    """Restart all units, after converting those that an earlier release wrote.
 
     Raises:
         CommandError: ``systemctl`` fails, or the engine does not start.
     """
     require_no_linked_data(paths)  # The units would not start again.
-    for file in (units.engine, units.actuator):
-        replace_file(file, with_isolation(file.read_text()), mode=file.stat().st_mode & 0o777)
+    files = (units.engine, units.actuator)
+    engine, actuator = (Unit(it, with_oom_defaults(with_isolation(it.read_text()))) for it in files)
+    mode = units.engine.stat().st_mode & 0o777
+    # The engine's unit is last, because it depends on the notifier's.
+    for unit in reversed(_with_notifier(engine, actuator, units.program, paths)):
+        if unit.file != units.notifier or not unit.file.exists():
+            replace_file(unit.file, unit.text, mode=mode)
+    _copy_environment(units.engine)
     _systemctl("daemon-reload")
     paths.stream_address.unlink(missing_ok=True)
     # One job, which systemd completes even if this command is interrupted.
-    names = units.engine.name, units.actuator.name
+    names = units.engine.name, units.actuator.name, units.notifier.name
     _run("systemctl", "--no-ask-password", "restart", *names, timeout_s=None)
     _wait_until_up(paths, units.engine.name, ())
 
@@ -209,15 +225,45 @@ def uninstall_node(folder: Path) -> bool:
     return bool(there)
 
 
-def _user_unit(config: Path) -> Unit:
-    argv = (sys.executable, str(MAIN), "engine", "--config", str(config.absolute()))
-    return Unit(
-        engine_unit_path(config, user_unit_dir()), unit_text(argv, "", dict(_unit_environment()))
-    )
+def _user_units(config: Path, paths: DataPaths) -> list[Unit]:
+    ours = (sys.executable, str(MAIN))
+    argv = (*ours, "engine", "--config", str(config.absolute()))
+    text = unit_text(argv, "", dict(_unit_environment()))
+    return _with_notifier(Unit(engine_unit_path(config, user_unit_dir()), text), None, ours, paths)
+
+
+def _with_notifier(
+    engine: Unit, actuator: Unit | None, program: Sequence[str], paths: DataPaths
+) -> list[Unit]:
+    """Return the units, the engine's first, with one for the notifier."""
+    file = notifier_unit_path(engine.file)
+    argv = (*program, "serve", "notifier", "--data-dir", str(paths.root))
+    return [
+        Unit(engine.file, with_external_notifier(engine.text, file.name)),
+        *([actuator] if actuator else []),
+        Unit(file, notifier_text(argv, engine.text, actuator.file.name if actuator else "")),
+    ]
+
+
+def _copy_environment(engine: Path) -> None:
+    """Give the notifier the variables in the engine's drop-ins, such as a channel's token or a proxy."""
+    lines: list[str] = []
+    for file in sorted(Path(f"{engine}.d").glob("*.conf")):
+        text = file.read_text().replace("\\\n", " ")
+        lines += (it for it in text.splitlines() if it.lstrip().startswith(ENVIRONMENT))
+    copy = _environment_copy(engine)
+    copy.unlink(missing_ok=True)
+    if lines:
+        copy.parent.mkdir(exist_ok=True)
+        replace_file(copy, "\n".join(["[Service]", *lines, ""]), mode=PRIVATE)
+
+
+def _environment_copy(engine: Path) -> Path:
+    return Path(f"{notifier_unit_path(engine)}.d", "00-from-engine.conf")
 
 
 def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
-    """Return two system units: the unprivileged engine, and the actuator, which runs as root."""
+    """Return the system units. Only the actuator runs as root."""
     ours, run = (sys.executable, str(MAIN)), ("--run-dir", str(paths.root))
     engine = engine_unit_path(config, SYSTEM)
     actuator = engine.with_name(f"{engine.stem}{ACTUATOR}")
@@ -245,10 +291,11 @@ def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
     watching = (*ours, "engine", *run, "--elsewhere", "actuator", "--isolate")
     seen = mounts_for(needed, [paths.root])
     mending = (*ours, "actuator", *run, "--register")
-    return [
+    return _with_notifier(
         Unit(engine, engine_text(watching, actuator.name, groups, seen, for_eyes)),
         Unit(actuator, actuator_text(prepare, mending, engine.name, places)),
-    ]
+        *(ours, paths),
+    )
 
 
 def _wait_until_up(paths: DataPaths, unit: str, mode: Sequence[str]) -> None:
@@ -343,10 +390,11 @@ def remove(config: Path) -> bool:
         if not mode:
             require_no_linked_data(DataPaths(data_dir_for(config)))
         actuator = unit.with_name(f"{unit.stem}{ACTUATOR}")
-        files = [it for it in (unit, actuator) if it.exists()]
-        # Name both: the actuator stops with the engine, but systemctl waits only for named units.
+        files = [it for it in (unit, actuator, notifier_unit_path(unit)) if it.exists()]
+        # Name all: the others stop with the engine, but systemctl waits only for named units.
         _systemctl(*mode, "stop", *(it.name for it in files))
         _systemctl(*mode, "disable", "--quiet", unit.name)
+        _environment_copy(unit).unlink(missing_ok=True)
         for file in files:
             file.unlink()
             print(f"stopped and removed {file}")

@@ -6,11 +6,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.cli.program import PACKAGE
-from engine.cli.unit_files import USER
+from engine.cli.unit_files import OOM_POLICY, USER
 from engine.cli.unit_paths import SYSTEM
 from engine.core.paths import DataPaths
 
 ACTUATOR_SUFFIX = "-actuator.service"
+NOTIFIER_SUFFIX = "-notifier.service"
 
 
 class InstalledUnits(NamedTuple):
@@ -20,6 +21,18 @@ class InstalledUnits(NamedTuple):
     actuator: Path
     code: Path
     """The directory of the ``main.py`` that the units run."""
+    program: tuple[str, ...]
+    """The interpreter and that script."""
+
+    @property
+    def notifier(self) -> Path:
+        """The notifier's unit, which an earlier release did not write."""
+        return notifier_unit_path(self.engine)
+
+
+def notifier_unit_path(engine: Path) -> Path:
+    """Return the path of the notifier's unit that belongs to the engine's unit ``engine``."""
+    return engine.with_name(f"{engine.stem}{NOTIFIER_SUFFIX}")
 
 
 def installed_units(paths: DataPaths, directory: Path = SYSTEM) -> InstalledUnits | None:
@@ -31,7 +44,7 @@ def installed_units(paths: DataPaths, directory: Path = SYSTEM) -> InstalledUnit
             argv = shlex.split(line.replace("%%", "%").replace("$$", "$"))
             root = Path(argv[argv.index("--run-dir") + 1])
             if engine.exists() and root.samefile(paths.root):
-                return InstalledUnits(engine, actuator, Path(argv[1]).parent)
+                return InstalledUnits(engine, actuator, Path(argv[1]).parent, tuple(argv[:2]))
         except (OSError, ValueError, IndexError):
             continue  # This release did not write the unit, or its data directory is gone.
     return None
@@ -46,3 +59,8 @@ def with_isolation(unit: str) -> str:
         return unit
     unit = re.sub(r"(?m)^(Exec.* (--hand-to \S+|--elsewhere actuator))", r"\1 --isolate", unit)
     return unit.replace(f"\nUser={USER}\n", "\n") if "--isolate" in unit else unit
+
+
+def with_oom_defaults(unit: str) -> str:
+    """Return a unit's text without the setting that made the kernel kill the services first."""
+    return unit.replace("\nOOMScoreAdjust=-500\n", f"\n{OOM_POLICY}\n")

@@ -1,6 +1,7 @@
 """``serve notifier``: runs the notifier, the only process with the channels' credentials."""
 
 import argparse
+import os
 
 from engine.cli.component import add_private_dir, add_required_data_dir, prioritize, run_component
 from engine.core.paths import DataPaths
@@ -17,5 +18,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Run the notifier until it is asked to stop or a new engine starts its own notifier."""
     paths = DataPaths(args.run_dir, args.private_dir)
-    prioritize(paths)
-    return run_component(run_notifier(paths), outlast=lambda: until_replaced(paths))
+    prioritize(paths, is_expendable=False)
+    engine_pid = os.getppid()
+    return run_component(run_notifier(paths), outlast=lambda: until_replaced(paths, engine_pid))

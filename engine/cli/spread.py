@@ -23,7 +23,7 @@ from engine.cli.redundancy_report import layout_of, redundancy_findings
 from engine.cli.submit import fetch_config_status, require_role
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
-from engine.core.process.supervisor import read_states
+from engine.core.process.instance_lock import lock_holder_pid
 from engine.core.types import AgentId, AuthorId, OperatorRole
 from engine.notify.secrets import Secrets
 from engine.server.external_monitor.standby_settings import StandbyChannels, standby_channels
@@ -146,9 +146,9 @@ def _channels(paths: DataPaths) -> StandbyChannels:
     if config is None or config.tell is None:
         return StandbyChannels()
     directory = config.tell.secrets
-    if (notifier := read_states(paths.processes).get("teller")) is not None:
+    if notifier_pid := lock_holder_pid(paths.teller):
         with suppress(OSError):
-            directory = str(ProcessView(notifier.pid).config_directory(directory))
+            directory = str(ProcessView(notifier_pid).config_directory(directory))
     return standby_channels(config.tell, Secrets(directory, {}))
 
 

@@ -1,24 +1,40 @@
 """Generates systemd unit files for the engine. The only I/O is checking directory permissions.
 
-An installation by root has two units. The engine and agents run as unprivileged users, and only
-the actuator has the permissions to apply fixes.
+An installation by root has three units. The engine, the agents and the notifier run as
+unprivileged users, and only the actuator has the permissions to apply fixes.
 """
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 import msgspec
 
-from engine.core.process.priority import CPU_WEIGHT, NICE, OOM_SCORE_ADJUST
+from engine.core.process.priority import CPU_WEIGHT, NICE
 from engine.core.process.privileges import closed_parent
 from engine.server.isolation.accounts import ENGINE_USER, LOG_GROUPS
 
-__all__ = ["USER", "UnitMounts", "actuator_text", "engine_text", "mounts_for", "unit_text"]
+__all__ = [
+    "USER",
+    "UnitMounts",
+    "actuator_text",
+    "engine_text",
+    "mounts_for",
+    "notifier_text",
+    "unit_text",
+]
 
 USER = ENGINE_USER
 GROUPS = LOG_GROUPS
-PRIORITY = (f"Nice={NICE}", f"OOMScoreAdjust={OOM_SCORE_ADJUST}")
+PRIORITY = (f"Nice={NICE}",)
 """Directives for system units. A user's systemd instance is not permitted to apply them."""
+OOM_POLICY = "OOMPolicy=continue"
+"""By default, systemd stops a whole unit when the kernel kills one of its processes."""
+ENVIRONMENT = ("Environment=", "EnvironmentFile=")
+_SHARED_WITH_NOTIFIER = (
+    *(*ENVIRONMENT, "SupplementaryGroups=", "NoNewPrivileges=", "Nice=", "CPUWeight="),
+    *("TemporaryFileSystem=", "BindReadOnlyPaths=", "BindPaths="),
+)
 
 
 class UnitMounts(msgspec.Struct, frozen=True):
@@ -117,9 +133,33 @@ def actuator_text(
     )
 
 
+def notifier_text(argv: Sequence[str], engine: str, actuator: str = "") -> str:
+    """Return the text of the notifier's unit, with the environment and mounts of the unit text ``engine``.
+
+    The unit runs as long as the engine's does or is being restarted. ``PartOf`` would also restart
+    it after each crash of the engine. ``actuator`` names that unit of an installation by root,
+    which prepares the data directory.
+    """
+    shared = [line for line in engine.splitlines() if line.startswith(_SHARED_WITH_NOTIFIER)]
+    return _text(
+        "sends notifications, also about a failed engine",
+        ("StopWhenUnneeded=yes", *((f"After={actuator}",) if actuator else ())),
+        (f"ExecStart={_line(argv)}", *((f"User={USER}",) if actuator else ()), *shared),
+        "",
+    )
+
+
+def with_external_notifier(engine: str, notifier: str) -> str:
+    """Return the unit text ``engine``, changed to start the unit ``notifier`` instead of a child."""
+    if notifier in engine:
+        return engine
+    engine = re.sub(r"(?m)^ExecStart=.*", r"\g<0> --external notifier", engine)
+    return engine.replace("[Unit]\n", f"[Unit]\nWants={notifier}\n")
+
+
 def _text(does: str, order: Iterable[str], service: Iterable[str], target: str) -> str:
     lines = ["[Unit]", f"Description=Incident Commander: {does}", *order, "", "[Service]"]
-    lines += [*service, "Restart=always", "RestartSec=5"]
+    lines += [*service, OOM_POLICY, "Restart=always", "RestartSec=5"]
     if target:
         lines += ["", "[Install]", f"WantedBy={target}"]
     return "\n".join([*lines, ""])

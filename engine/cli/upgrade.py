@@ -139,7 +139,7 @@ async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float
 async def _restart_installed_units(
     paths: DataPaths, asking: OperatorClient, within_s: float
 ) -> None:
-    """Restart both units of an installation by root, unless its actuator and its users are up to date."""
+    """Restart the units of an installation by root, unless they and the actuator are up to date."""
     if (units := installed_units(paths)) is None:
         return
     if release_on_disk(units.code) != release_on_disk():
@@ -148,7 +148,8 @@ async def _restart_installed_units(
             f"this command. Install this release there, or run: {COMMAND} connect --install FILE"
         )
     status = await read_actuator_status(paths)
-    if paths.is_isolated and not actuator_problem(status, version_running(), asking.operator.epoch):
+    is_converted = paths.is_isolated and units.notifier.exists()
+    if is_converted and not actuator_problem(status, version_running(), asking.operator.epoch):
         return
     with suppress(FileNotFoundError):
         # The units would not start again with invalid settings.

@@ -373,8 +373,8 @@ class ReplicaRuntime:
                 case Compact():
                     # After a power failure, an unsynced entry exists only as votes. Sync the ledger
                     # before discarding them.
-                    await self._room.finish(self._store.sync)
-                    await self._room.finish(partial(self._votes.replace, effect.records))
+                    await self._room.write(self._store.sync)
+                    await self._room.write(partial(self._votes.replace, effect.records))
                 case Serve():
                     frame = self._server.answer(effect.first, effect.limit)
                     await self._say(f"pbft.{self._agent}.{effect.peer}", frame)
@@ -410,7 +410,7 @@ class ReplicaRuntime:
             await self._room.write(partial(self._votes.append, records))
         if entries:
             received_ns = self._clock.monotonic_ns()
-            await self._room.finish(partial(self._store.append, entries, received_ns))
+            await self._room.write(partial(self._store.append, entries, received_ns))
 
     async def _tell(self, effect: Execute) -> None:
         """Announce a newly stored ledger entry to the callback, to waiting tasks and to non-voting followers."""

@@ -18,7 +18,7 @@ from engine.notify.notices import notice_messages
 from engine.notify.novelty import AlarmCauses
 from engine.notify.ongoing import with_ongoing
 from engine.notify.responses import NotificationResponse, NotifierOutbox
-from engine.notify.self_monitoring import SelfMonitor
+from engine.notify.self_monitoring import NOTHING_OBSERVED, Observed, SelfMonitor
 from engine.notify.settings import NotifyConfig
 from engine.notify.warnings import WarningGrouper
 
@@ -102,6 +102,7 @@ class Dispatcher:
         monotonic_ms: int,
         standing: Collection[str],
         has: Callable[[str, NotificationMessage], bool],
+        observed: Observed = NOTHING_OBSERVED,
     ) -> dict[str, list[tuple[NotificationMessage, DeliveryOptions]]]:
         """Return the notifications that each channel should now show, with their delivery options.
 
@@ -112,8 +113,11 @@ class Dispatcher:
             monotonic_ms: The current time on a monotonic clock.
             standing: The names of the notifications that some channel still shows as open.
             has: Function that checks whether a channel has delivered a page.
+            observed: What the notifier has observed itself.
         """
-        own = self._own.step(situation, silent_ms, monotonic_ms)
+        own = self._own.step(situation, silent_ms, monotonic_ms, observed)
+        if situation.is_assumed and not own:
+            return {}
         grouped = self._memory.board.step(situation, own, now_ms, standing)
         messages = [with_ongoing(it, situation) for it in grouped]
         self._messages = {message.name: message for message in messages}
@@ -143,6 +147,8 @@ class Dispatcher:
             else [(it, self._listener(member, it, quiet=quiet)) for it in messages]
             for member in self._members
         }
+        if situation.is_assumed:
+            return wanted
         warnings = self._memory.warnings.step(situation, now_ms, standing)
         for member in filter(self._receives_warnings, self._members):
             options = DeliveryOptions(member.habit, hears_all=True, is_called=False, is_quiet=quiet)

@@ -358,6 +358,18 @@ class UnreachableNode(msgspec.Struct, frozen=True):
     services: tuple[str, ...]
 
 
+class WatchedService(msgspec.Struct, frozen=True, array_like=True):
+    """The engine's own view of one service, which a page needs if no incident can open."""
+
+    name: str
+    pid: int = 0
+    """The main process, if it runs on the engine's machine."""
+    problem: str = ""
+    """How the service fails. Empty if it does not, or if that is unknown."""
+    is_unread: bool = False
+    """Whether the actuator should report the service's state, and does not."""
+
+
 class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """The engine's complete status at one point in time, as sent to the notifier."""
 
@@ -403,6 +415,10 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     fleet_notices: tuple[FleetNotice, ...] = ()
     blind_reason: str = ""
     """Why telemetry is stale, as a sentence, if that is known."""
+    services: tuple[WatchedService, ...] = ()
+    """The services other than jobs and muted ones."""
+    is_assumed: bool = False
+    """Whether the notifier has made up this status because no engine has reported. It resolves nothing."""
 
 
 class ChannelTest(msgspec.Struct, frozen=True):

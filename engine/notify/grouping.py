@@ -196,6 +196,8 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             case.awaited_ms = min(case.awaited_ms, now_ms)
         troubles = [*situation.troubles, *(_alarm_as_problem(alarm) for alarm in self.own)]
         present = {trouble.key for trouble in troubles}
+        for case in self.cases if situation.is_assumed else ():
+            present.update(key for key, it in case.open.items() if not it.is_own)
         resolved = [it for it in self.cases if present.isdisjoint(it.open)]
         is_storm = sum(not it.is_own for it in troubles) > MAX_SEPARATE_NOTIFICATIONS
         for trouble in troubles:

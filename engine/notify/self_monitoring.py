@@ -1,9 +1,11 @@
 """Alarms about the swarm's own health, raised without a vote. No I/O.
 
-They cover a lost quorum, missing telemetry, a silent engine or node, low disk space and ledger errors.
+They cover a lost quorum, missing telemetry, a silent engine or node, a restart loop, exhausted
+resources and ledger errors. While no incident can open, they name the services that fail.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from engine.core.installation import COMMAND
 from engine.notify.engine_status import EngineStatusReport, EscalationAlarm, UnreachableNode
@@ -12,6 +14,12 @@ DEAD_MAN_MS = 15_000
 """An alarm is raised after this long without a quorum or without telemetry."""
 STARTUP_GRACE_MS = 300_000
 """An alarm is raised if the swarm has not become healthy this long after startup."""
+BROKEN_STARTUP_GRACE_MS = 60_000
+"""The same if no engine is running, a resource is exhausted or a service fails."""
+FAILING_MS = 5_000
+"""A service causes an alarm after it has failed for this long, so that a quick restart does not."""
+REPEAT_MS = 20_000
+"""Minimum time before a new alarm adds a service or a cause to an active one."""
 ENGINE_SILENCE_MS = 10_000
 """The engine counts as silent after this long. It normally reports every two seconds."""
 DISK_ALARM_RESET_MS = 600_000
@@ -21,6 +29,34 @@ MAX_LISTED_SERVICES = 5
 NO_QUORUM = "too few agents are healthy for a quorum"
 NO_TELEMETRY = "telemetry is stale"
 NO_ENGINE = "the engine is not responding"
+NO_ENTRIES = "the engine cannot follow the ledger"
+NO_STATUS = "the state of the services cannot be read"
+_DOWN, _LOOP = " down", " loop"
+"""What an alarm has announced besides services. No service's name has a space."""
+
+
+class FailingService(NamedTuple):
+    """A service that fails according to the engine, the actuator or the kernel."""
+
+    name: str
+    problem: str
+    is_unread: bool = False
+    """Whether only the kernel shows this, so that the agents cannot see it."""
+
+
+class Observed(NamedTuple):
+    """What the notifier has observed itself."""
+
+    fault: str = ""
+    """Why the swarm cannot work, whatever the engine reports."""
+    restart_loop: str = ""
+    """Which process keeps restarting, and why."""
+    failing: tuple[FailingService, ...] = ()
+    is_engine_absent: bool = False
+    """Whether no engine process is running."""
+
+
+NOTHING_OBSERVED = Observed()
 
 
 class LowDiskAlarm:
@@ -81,14 +117,24 @@ class SelfMonitor:
 
         A restart therefore does not resolve any alarm.
         """
-        by_kind = {alarm.kind: alarm for alarm in standing}
+        alarms = list(standing)
+        self._away = [it for it in alarms if it.id.startswith("away-")]
+        by_kind = {it.kind: it for it in alarms if it not in self._away}
         self._dead_man, self._low_disk = DeadManAlarm(), LowDiskAlarm(alarm=by_kind.get("disk"))
         self._dead = by_kind.get("dead-man")
         self._disk, self._ledger = by_kind.get("disk"), by_kind.get("ledger")
         self._began_ms: int | None = None
+        self._announced = {_DOWN} if self._dead else set[str]()
+        self._announced_ms = -REPEAT_MS
+        self._failing_ms: dict[str, int] = {}
+        """Since when each service has been failing."""
 
     def step(
-        self, situation: EngineStatusReport, silent_ms: int, now_ms: int
+        self,
+        situation: EngineStatusReport,
+        silent_ms: int,
+        now_ms: int,
+        observed: Observed = NOTHING_OBSERVED,
     ) -> tuple[EscalationAlarm, ...]:
         """Update and return the active alarms.
 
@@ -96,21 +142,9 @@ class SelfMonitor:
             situation: The engine's latest status.
             silent_ms: The age of that status.
             now_ms: The current time on a monotonic clock.
+            observed: What the notifier has observed itself.
         """
-        silent = silent_ms >= ENGINE_SILENCE_MS
-        well = situation.ready and not situation.blind and not silent
-        stale = f"{NO_TELEMETRY}. {situation.blind_reason}".rstrip(". ")
-        why = NO_ENGINE if silent else stale if situation.blind else NO_QUORUM
-        # The swarm is known to be healthy only as of the engine's last report.
-        at_ms = now_ms - silent_ms if well else now_ms
-        raised = self._dead_man.step(at_ms, well=well, why=why)
-        if self._began_ms is None:
-            self._began_ms = now_ms
-        if well:
-            self._dead, self._began_ms = None, now_ms
-        elif self._dead is None and (raised or now_ms - self._began_ms >= STARTUP_GRACE_MS):
-            name = f"dead-man-{situation.at_ms}"
-            self._dead = EscalationAlarm(name, "dead-man", why, remedy=f"run {COMMAND} doctor")
+        self._step_dead_man(situation, silent_ms, now_ms, observed)
         disk = self._low_disk.step(situation.at_ms, situation.disk, situation.make_room)
         self._disk = disk or (self._disk if situation.entries_missing else None)
         if situation.ledger:
@@ -120,8 +154,82 @@ class SelfMonitor:
             )
         elif not situation.entries_missing:
             self._ledger = None
-        away = map(_unreachable_node_alarm, situation.away)
-        return (*filter(None, (self._dead, self._disk, self._ledger)), *away)
+        if not situation.is_assumed:
+            self._away = [_unreachable_node_alarm(it) for it in situation.away]
+        return (*filter(None, (self._dead, self._disk, self._ledger)), *self._away)
+
+    def _step_dead_man(
+        self, situation: EngineStatusReport, silent_ms: int, now_ms: int, observed: Observed
+    ) -> None:
+        unreported = _without_page(observed.failing, situation)
+        self._failing_ms = {it.name: self._failing_ms.get(it.name, now_ms) for it in unreported}
+        failing = [it for it in unreported if now_ms - self._failing_ms[it.name] >= FAILING_MS]
+        why = _why_unhealthy(situation, silent_ms, observed.fault, failing)
+        # The swarm is known to be healthy only as of the engine's last report.
+        raised = self._dead_man.step(now_ms if why else now_ms - silent_ms, well=not why, why=why)
+        if self._began_ms is None or not why:
+            self._began_ms = now_ms
+        if not why and not observed.restart_loop:
+            self._dead, self._announced = None, set()
+            return
+        is_broken = observed.is_engine_absent or observed.fault or failing
+        grace_ms = BROKEN_STARTUP_GRACE_MS if is_broken else STARTUP_GRACE_MS
+        is_due = bool(raised) or now_ms - self._began_ms >= grace_ms or _DOWN in self._announced
+        facts = {_LOOP} if observed.restart_loop else set[str]()
+        if why and (is_due or observed.restart_loop):
+            facts |= {_DOWN, *(it.name for it in failing)}
+        is_too_soon = self._dead is not None and now_ms - self._announced_ms < REPEAT_MS
+        if facts <= self._announced or (is_too_soon and _DOWN in self._announced):
+            return
+        named = unreported if _DOWN in facts else []
+        self._announced |= {*facts, *(it.name for it in named)}
+        self._announced_ms = now_ms
+        causes = (why if _DOWN in facts else "", observed.restart_loop)
+        text = _with_services("; ".join(filter(None, causes)), named)
+        if self._dead is None or self._dead.why != text:
+            # Each new alarm needs another id, even if the engine's last report is the same.
+            name = f"dead-man-{situation.at_ms + silent_ms}"
+            self._dead = EscalationAlarm(name, "dead-man", text, remedy=f"run {COMMAND} doctor")
+
+
+def _without_page(
+    failing: Sequence[FailingService], situation: EngineStatusReport
+) -> list[FailingService]:
+    """Return the failing services for which no incident has paged."""
+    paged = set[str]()
+    for incident in situation.troubles:
+        if incident.stage.is_urgent or incident.is_planned:
+            paged |= {incident.subject, incident.cause.service if incident.cause else ""}
+    return [it for it in failing if it.name not in paged]
+
+
+def _why_unhealthy(
+    situation: EngineStatusReport, silent_ms: int, fault: str, failing: Sequence[FailingService]
+) -> str:
+    """Return why an outage would not be reported now, or "" if it would."""
+    if silent_ms >= ENGINE_SILENCE_MS or situation.is_assumed:
+        return f"{NO_ENGINE}, and {fault}" if fault else NO_ENGINE
+    if fault:
+        return fault
+    if situation.blind:
+        return f"{NO_TELEMETRY}. {situation.blind_reason}".rstrip(". ")
+    if not situation.ready:
+        return NO_QUORUM
+    if situation.ledger and situation.entries_missing and failing and not situation.troubles:
+        return NO_ENTRIES
+    return NO_STATUS if any(it.is_unread for it in failing) else ""
+
+
+def _with_services(why: str, failing: Sequence[FailingService]) -> str:
+    """Put the failing services before ``why``, because a long headline loses its end."""
+    why = why.rstrip(". ")
+    if not failing:
+        return why
+    if len(failing) == 1:
+        return f"{failing[0].name} is failing ({failing[0].problem}), and {why}"
+    named = ", ".join(it.name for it in failing[:MAX_LISTED_SERVICES])
+    more = len(failing) - MAX_LISTED_SERVICES
+    return f"{named}{f' and {more} more' if more > 0 else ''} are failing, and {why}"
 
 
 def _unreachable_node_alarm(away: UnreachableNode) -> EscalationAlarm:

@@ -40,6 +40,7 @@ from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.ledger.byzantine_evidence import evidence_of, make_evidence_checker
 from engine.consensus.ledger.follower import LedgerFollower
+from engine.consensus.ledger.integrity import moved_ledger_fault
 from engine.consensus.ledger.mirroring import MirrorDiverged
 from engine.consensus.ledger.reading import write_proof
 from engine.consensus.ledger.replay import Replay
@@ -53,7 +54,7 @@ from engine.core.installation import COMMAND
 from engine.core.net.access import ListenConfig
 from engine.core.net.certificates import first_certificate, own_certificate, read_pem
 from engine.core.paths import DataPaths
-from engine.core.process.disk_space import RetriedWrites
+from engine.core.process.disk_space import WAL_RESERVE_BYTES, RetriedWrites, keep_space_reserved
 from engine.core.process.garbage_collection import reduce_gc_frequency
 from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.process.supervisor import Supervisor
@@ -85,6 +86,7 @@ from engine.incidents.views.fleet_notices import FleetNotices
 from engine.incidents.views.repeated_crashes import RepeatedCrashes
 from engine.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.remediation.resources.bindings import on_this_machine
 from engine.remediation.user_actions import BindingsWithActions
 from engine.server.agent.agent_replacement import AgentReplacementManager
 from engine.server.changes.change_api import ChangeApi
@@ -116,7 +118,12 @@ from engine.server.views.finding_texts import FindingTexts
 from engine.server.views.incident_logs import IncidentLogs
 from engine.server.views.investigation_queue import InvestigationQueue
 from engine.server.views.llm_costs import LlmCostView
-from engine.server.views.notifier_client import POLL_INTERVAL_S, NotifierClient, situation_of
+from engine.server.views.notifier_client import (
+    POLL_INTERVAL_S,
+    NotifierClient,
+    situation_of,
+    watched_services,
+)
 from engine.server.views.query_answers import EngineQueries
 from engine.server.views.runbook_lookup import RunbookLookup
 from engine.server.views.screen_data import ScreenData
@@ -356,6 +363,9 @@ class Engine:
             ):
                 tasks.create_task(self._follower.run())
                 tasks.create_task(self._writes.run())
+                if self._settings is not None:
+                    wal = Path(f"{self._paths.engine_ledger}-wal")
+                    tasks.create_task(keep_space_reserved({wal: WAL_RESERVE_BYTES}))
                 actuator_key = self._council.genesis.actuator
                 tasks.create_task(mirror_sockets(self._paths, self._bus, "engine", actuator_key))
                 tasks.create_task(self._watch_fleet())
@@ -855,7 +865,13 @@ class Engine:
             self._sightings.keep_beside(feelings.beside)
             swarm, folder = self._shown.swarm, self._folder
             ready = swarm is not None and swarm.ready
-            ledger, ledger_remedy = self._follower.fault or ("", "")
+            now_ms, settings = self._clock.unix_ms(), self._settings
+            local = on_this_machine(settings.resources) if settings else {}
+            ledger, ledger_remedy = (
+                self._follower.fault
+                or moved_ledger_fault(self._paths.engine_ledger, now_ms / 1_000)
+                or ("", "")
+            )
             await self._informer.tell(
                 replace(
                     self._nodes.notified(
@@ -870,6 +886,7 @@ class Engine:
                     away=unexplained(self._places.silent(), self._council, self._clock.unix_ms()),
                     warnings=mutes.in_warnings(warnings),
                     fleet_notices=self._fleet_notices.recent(self._clock.unix_ms()),
+                    services=watched_services(self._shown, self._window, local, now_ms),
                 )
             )
             await self._pause(self._notifying, POLL_INTERVAL_S)

@@ -3,9 +3,10 @@
 import asyncio
 import os
 import pwd
+import signal
 import sys
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager, suppress
 from functools import partial
 from types import MappingProxyType
 from typing import NamedTuple
@@ -22,8 +23,10 @@ from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.ledger.integrity import move_aside_if_damaged
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.clock import SystemClock
+from engine.core.installation import COMMAND
 from engine.core.net.access import ListenConfig
 from engine.core.paths import DataPaths
+from engine.core.process.exit_record import KILLED, record_exit
 from engine.core.process.fork_server import ForkServer
 from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr
@@ -44,7 +47,7 @@ from engine.llm.settings import (
     write_worker_config,
 )
 from engine.notify.secrets import withhold_notifier_secrets
-from engine.notify.settings import NotifyConfig
+from engine.notify.settings import NotifierProcessConfig, NotifyConfig
 from engine.remediation.actuator.freeze_tcp import send_remote_freeze_command
 from engine.server.agent.agent_replacement import MAIN, agent_children
 from engine.server.engine import Engine
@@ -59,13 +62,16 @@ from engine.stream.deploy_commands import Deployer
 from engine.stream.drill_commands import DrillController
 from engine.web.hosting import serve_web_in_engine
 
-__all__ = ["OPERATOR", "DistributedSetup", "run_engine", "start_launcher"]
+__all__ = ["NOTIFIER", "OPERATOR", "DistributedSetup", "run_engine", "start_launcher"]
 
 OPERATOR = AuthorId("operator")
 log = structlog.get_logger()
 
 ENGINE = "engine"
 """The engine's user name on the bus."""
+MAX_ERROR_BYTES = 4 << 10
+NOTIFIER = AuthorId("notifier")
+"""The notifier's name among the processes that are started externally."""
 
 
 class DistributedSetup(NamedTuple):
@@ -122,6 +128,13 @@ def notifier_child(paths: DataPaths, environment: Mapping[str, str] | None) -> C
     return Child("teller", argv, paths.teller / "teller.err", environment, outlives=True)
 
 
+def _configure_notifier(paths: DataPaths, orders: NotifierProcessConfig | None) -> None:
+    if orders is None:
+        paths.teller_orders.unlink(missing_ok=True)  # The standby notifier follows this file.
+    else:
+        write_notifier_config(paths, orders)
+
+
 def llm_worker_child(paths: DataPaths, key: Mapping[str, str]) -> Child:
     """Return the child process definition for the LLM worker.
 
@@ -156,6 +169,21 @@ def _last_epoch_config(paths: DataPaths) -> Genesis | None:
         return store.epochs.constitution
     finally:
         store.close()
+
+
+def _record_crash(paths: DataPaths, child: Child, code: int) -> None:
+    """Record the crash of a process that consensus needs. The actuator records its own."""
+    if child.name in (ACTUATOR, WEB, "teller", "scribe"):
+        return
+    error = KILLED if code == -signal.SIGKILL else f"exit code {code}, see {child.log_file}"
+    # A command that fails prints one last line, which begins with the command's name.
+    last_line = b""
+    with suppress(OSError), child.log_file.open("rb") as file:
+        file.seek(max(0, file.seek(0, os.SEEK_END) - MAX_ERROR_BYTES))
+        last_line = file.read().strip().rpartition(b"\n")[2]
+    if code > 0 and last_line.startswith(COMMAND.encode()):
+        error = last_line.decode(errors="replace").partition(": ")[2]
+    record_exit(paths.teller, child.name, error)
 
 
 def _shared_modules(paths: DataPaths) -> Iterator[str]:
@@ -213,8 +241,8 @@ async def run_engine(
 ) -> None:
     """Start the child processes and run the engine for a data directory, until cancelled.
 
-    ``size`` is the number of agents. Some agents, and the actuator, may be started externally
-    (``elsewhere``). The addresses of an external message bus and actuator are optional
+    ``size`` is the number of agents. Some agents, the actuator and the notifier may be started
+    externally (``elsewhere``). The addresses of an external message bus and actuator are optional
     (``abroad``). ``isolated`` comes from ``start_launcher``. ``operators`` are the first
     operators of a swarm on one machine.
 
@@ -238,6 +266,7 @@ async def run_engine(
         else Supervisor(clock, changed, forks)
     )
     supervisor.shares_stderr = "IC_ENVIRONMENT" in os.environ  # On AWS, nobody can open a log file.
+    supervisor.on_crash = partial(_record_crash, paths)
     operators = abroad.operators if abroad is not None else operators
     orders, models = notify_settings_of(paths), llm_settings_of(paths)
     hidden = ExitStack()
@@ -247,17 +276,16 @@ async def run_engine(
     try:
         models_key = hidden.enter_context(withhold_api_key(models))
         environment = hidden.enter_context(withhold_notifier_secrets())
+        # The notifier comes first, so that it can report a failure of any later step.
+        _configure_notifier(paths, orders)
+        if orders is not None and NOTIFIER not in elsewhere:
+            supervisor.add(notifier_child(paths, environment))
         if abroad is None:
             supervisor.add(_bus_child(paths, size, operators))
             if ACTUATOR not in elsewhere:
                 supervisor.add(actuator_child(paths))
         for child in swarm_children(paths, size, elsewhere):
             supervisor.add(child)
-        if orders is not None:
-            write_notifier_config(paths, orders)
-            supervisor.add(notifier_child(paths, environment))
-        else:
-            paths.teller_orders.unlink(missing_ok=True)  # The standby notifier follows this file.
         # A socket left by a killed LLM worker would make clients wait for it.
         paths.scribe_socket.unlink(missing_ok=True)
         if models is not None:
@@ -302,6 +330,6 @@ async def run_engine(
         finally:
             await bus.close()
     finally:
-        await supervisor.stop()
+        await supervisor.stop(after_failure=isinstance(sys.exception(), Exception))
         forks.close()
         hidden.close()

@@ -38,7 +38,7 @@ class Installation:
     """The commands of the machine's administrator."""
 
     def __init__(self, machine: SystemdMachine, shared: Path) -> None:
-        self.machine, self._shared = machine, shared
+        self.machine, self.shared = machine, shared
 
     def shell(self, script: str, home: str = HOME) -> str:
         """Run a script as root. In it, ``ic`` is the installed program."""
@@ -47,7 +47,7 @@ class Installation:
 
     def unpack(self, commit: str = "") -> None:
         """Replace the program's files with those of ``commit``, by default of the working tree."""
-        archive = self._shared / "code.tar"
+        archive = self.shared / "code.tar"
         pack = ("git", "archive", commit, "-o") if commit else ("tar", "-cf")
         subprocess.run([*pack, archive, *PROGRAM], cwd=ROOT, check=True)
         self.shell(f"rm -rf {CODE}; mkdir {CODE}; tar -xof {archive} -C {CODE}")

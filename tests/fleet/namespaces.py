@@ -34,6 +34,20 @@ def _cgroup2() -> Path | None:
     return next((it for it in found if (it / "cgroup.controllers").exists()), None)
 
 
+def unified_cgroup_of(init: int) -> Path:
+    """Return the cgroup that ``first_process`` has created for the machine of ``init``."""
+    top = _cgroup2()
+    assert top is not None, "needs_namespaces skips without it"
+    return (
+        top / Path(f"/proc/{init}/cgroup").read_text().rpartition("0::/")[2].split("/")[0].strip()
+    )
+
+
+def processes_of(group: Path) -> list[str]:
+    """Return the PIDs in a cgroup and all cgroups below it."""
+    return [pid for file in group.rglob("cgroup.procs") for pid in file.read_text().split()]
+
+
 @contextmanager
 def first_process(
     boot: str, *arguments: str, log: Path, kinds: Sequence[str] = KINDS

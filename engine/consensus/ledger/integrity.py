@@ -9,11 +9,14 @@ from engine.consensus.commit_certificate import InvalidProof, check_entry
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.ledger.archives import open_ledger_readonly
+from engine.consensus.ledger.follower import LedgerFault
 from engine.consensus.ledger.gaps import all_entries
-from engine.core.codec import Malformed, decode
-from engine.core.io.sqlite_files import DAMAGED_SUFFIX, open_rebuildable
+from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
+from engine.core.io.sqlite_files import DAMAGED_SUFFIX, check_integrity, move_aside
 from engine.core.signing import Ed25519Verifier
-from engine.core.types import LedgerEntry
+
+MOVED_ALARM_S = 600.0
 
 
 def ledger_damage(path: Path, genesis: Genesis) -> str:
@@ -32,19 +35,29 @@ def ledger_damage(path: Path, genesis: Genesis) -> str:
 
 
 def move_aside_if_damaged(path: Path) -> None:
-    """Move a corrupt ledger aside, so that its process fetches the entries from the agents again.
+    """Move a ledger with corrupt pages aside, so that its process fetches the entries again.
 
     This happens only once, because the moved file may hold entries that no agent has any more.
-    Opening the ledger reports every other problem.
+    Opening the ledger reports every other problem, such as a format that this release lacks.
     """
+    if path.with_suffix(DAMAGED_SUFFIX).exists():
+        return
+    try:
+        check_integrity(path)
+    except (sqlite3.Error, UnicodeDecodeError) as error:
+        # Its subclasses are about the access to the file, or about what this SQLite supports.
+        if type(error) in (sqlite3.DatabaseError, UnicodeDecodeError):
+            move_aside(path)
 
-    def decode_entries() -> None:
-        if not path.exists():
-            return
-        with open_ledger_readonly(path) as (database, _):
-            for (entry,) in database.execute("SELECT entry FROM entries"):
-                decode(entry, LedgerEntry)
 
-    if not path.with_suffix(DAMAGED_SUFFIX).exists():
-        with suppress(sqlite3.Error, OSError, Malformed):
-            open_rebuildable(path, decode_entries)
+def moved_ledger_fault(path: Path, now_s: float) -> LedgerFault | None:
+    """Return what a person must know if the engine's ledger was moved aside a short time ago."""
+    aside = path.with_suffix(DAMAGED_SUFFIX)
+    with suppress(OSError):
+        if abs(now_s - aside.stat().st_ctime) < MOVED_ALARM_S:
+            return LedgerFault(
+                "the engine's ledger was damaged, and is fetched from the agents again",
+                f"check the disk. Keep {aside} until {COMMAND} admin verify accepts the new ledger, "
+                "because the agents may lack old entries",
+            )
+    return None

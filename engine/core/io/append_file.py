@@ -5,7 +5,12 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from engine.core.io.files import PRIVATE, fsync_directory, replace_file
+from engine.core.io.files import DISK_FULL_ERRNOS, PRIVATE, fsync_directory, replace_file
+
+
+def spare_of(path: Path) -> Path:
+    """Return the file that, if it exists, replaces the one at ``path`` when no new file has room."""
+    return path.with_suffix(".spare")
 
 
 class AppendFile:
@@ -57,8 +62,24 @@ class AppendFile:
             OSError: the file has either its old or its new content.
         """
         self._may_be_replaced = True
-        replace_file(self._path, content, mode=PRIVATE, durable=True)
+        data = b"".join(content)
+        try:
+            replace_file(self._path, data, mode=PRIVATE, durable=True)
+        except OSError as error:
+            if error.errno not in DISK_FULL_ERRNOS or not spare_of(self._path).exists():
+                raise
+            self._replace_with_spare(data)
         self._reopen()
+
+    def _replace_with_spare(self, data: bytes) -> None:
+        spare = spare_of(self._path)
+        with spare.open("r+b") as file:
+            file.write(data)
+            file.flush()
+            if os.fstat(file.fileno()).st_size > len(data):  # Truncating frees the reserved space.
+                file.truncate()
+            os.fsync(file.fileno())
+        spare.replace(self._path)
 
     def _reopen(self) -> None:
         """Reopen the file if ``replace()`` has put a new file at its path, even if that call then failed.

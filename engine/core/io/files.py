@@ -1,5 +1,6 @@
 """Atomic file replacement, so that a reader sees either the old or the new content."""
 
+import errno
 import os
 import secrets
 import shutil
@@ -22,9 +23,11 @@ CREATE_EXCLUSIVE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY"
 MIN_FREE_BYTES = 32 << 20
 """A disk with less free space counts as full.
 
-Agents then stop voting, because a vote must be on disk before it is sent. The margin lets work in
-progress finish.
+An agent that has used up its reserved space waits for this much, because a vote must be on disk
+before it is sent.
 """
+DISK_FULL_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+"""The errors of a write that has no space: disk full, quota exceeded or file too large."""
 
 
 def replace_file(

@@ -1,4 +1,4 @@
-"""Blocking reads that do not delay process exit.
+"""Threads for blocking calls: a fixed pool, and daemon threads that do not delay process exit.
 
 A long poll of a queue takes seconds, a service may not respond, and a thread cannot be interrupted.
 asyncio waits for its own threads at exit, but these daemon threads are abandoned. Use them only for
@@ -6,19 +6,39 @@ reads: a message that was in flight stays in its queue and is delivered again.
 """
 
 import asyncio
+import os
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import copy_context
 from typing import Any, TypeVar
 
-__all__ = ["run_in_daemon_thread"]
+__all__ = ["run_in_daemon_thread", "start_thread_pool"]
+
+POOL_THREADS = min(4 + (os.cpu_count() or 1), 12)
 
 Answer = TypeVar("Answer")
 
 
+def start_thread_pool() -> None:
+    """Start all threads of the running loop's default executor, which then works without free PIDs."""
+    for size in (POOL_THREADS, 1):
+        pool, all_started = ThreadPoolExecutor(size, "pool"), threading.Event()
+        try:
+            for _ in range(size):
+                pool.submit(all_started.wait)
+        except RuntimeError:
+            all_started.set()
+            pool.shutdown()
+        else:
+            all_started.set()
+            asyncio.get_running_loop().set_default_executor(pool)
+            return
+
+
 async def run_in_daemon_thread(work: Callable[..., Answer], *of: Any, **asked: Any) -> Answer:  # noqa: ANN401 - any call
-    """Run ``work`` in a daemon thread and return its result."""
+    """Run ``work`` in a daemon thread, or in the pool if no thread can start, and return its result."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[Answer] = loop.create_future()
 
@@ -40,5 +60,8 @@ async def run_in_daemon_thread(work: Callable[..., Answer], *of: Any, **asked: A
         with suppress(RuntimeError):
             loop.call_soon_threadsafe(settle, answer, error)
 
-    threading.Thread(target=copy_context().run, args=(run,), name="aside", daemon=True).start()
+    try:
+        threading.Thread(target=copy_context().run, args=(run,), name="aside", daemon=True).start()
+    except RuntimeError:
+        return await asyncio.to_thread(work, *of, **asked)
     return await done

@@ -242,7 +242,11 @@ def _serve(owner: socket.socket, admit: Admission) -> ChildCommand:
             if (enter := _admitted(request, descriptors, admit)) is None:
                 continue
             tells, *given = descriptors
-            pid = os.fork()
+            try:
+                pid = os.fork()
+            except OSError as error:  # The running children would end with this process.
+                _reject(descriptors, error)
+                continue
             if pid == 0:
                 die_with_parent_hook(me)()
                 selector.close()
@@ -264,9 +268,14 @@ def _admitted(
     try:
         return admit(msgspec.msgpack.decode(request, type=ChildCommand))
     except (OSError, ValueError) as error:
-        sys.stderr.write(f"cannot start a process: {error}\n")
-        _close_all(descriptors)
+        _reject(descriptors, error)
         return None
+
+
+def _reject(descriptors: Sequence[int], error: Exception) -> None:
+    with contextlib.suppress(OSError):
+        sys.stderr.write(f"cannot start a process: {error}\n")
+    _close_all(descriptors)
 
 
 def _signal_child(request: bytes, children: Sequence[int]) -> None:

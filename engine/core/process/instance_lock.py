@@ -5,6 +5,7 @@ manager may start a replacement before the old process has fully exited.
 """
 
 import asyncio
+import errno
 import fcntl
 import os
 from pathlib import Path
@@ -58,7 +59,12 @@ def lock_holder_pid(folder: Path) -> int:
 
 def try_lock(folder: Path) -> bool:
     """Lock a directory for the life of this process. Return False if another process holds the lock."""
-    descriptor = open_descriptor(folder / "lock", os.O_RDWR | os.O_CREAT, 0o600)
+    try:
+        descriptor = open_descriptor(folder / "lock", os.O_RDWR | os.O_CREAT, 0o600)
+    except OSError as error:
+        if error.errno != errno.EROFS:
+            raise
+        descriptor = open_descriptor(folder / "lock", os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:

@@ -1,7 +1,8 @@
-"""CPU and OOM priority for Incident Commander's processes, which must work on an overloaded host.
+"""CPU and OOM priority for Incident Commander's processes.
 
-Threads and child processes inherit both priorities. Start any other program with
-``normal_priority_hook``, because a command may start a service.
+They must work on an overloaded host, but must never cost a service its life. Threads and child
+processes inherit both priorities. Start any other program with ``normal_priority_hook``, because
+a command may start a service.
 """
 
 import os
@@ -11,17 +12,18 @@ from pathlib import Path
 
 NICE = -5
 """Three times the CPU share of a normal process (sched(7))."""
-OOM_SCORE_ADJUST = -500
-"""The OOM killer discounts half of the host's memory, so it can still end a process that leaks."""
+OOM_SCORE_ADJUST = 1000
+"""The OOM killer ends such a process before any other, however large a service is."""
 CPU_WEIGHT = 300
 """The equivalent of ``NICE`` for a cgroup, whose default weight is 100."""
 _OOM_SCORE = Path("/proc/self/oom_score_adj")
 _AUTOGROUP = Path("/proc/self/autogroup")
 
 
-def raise_priority() -> None:
-    """Raise this process's CPU and OOM priority as far as it is permitted to. Never fail.
+def raise_priority(*, is_expendable: bool = True) -> None:
+    """Raise this process's CPU priority as far as it is permitted to, and set its OOM score. Never fail.
 
+    The notifier is not expendable, and has the OOM score of any service. It reports the others' end.
     A value that the user or the service manager has already changed is kept. Call this before
     starting threads, because each thread has its own nice value.
     """
@@ -32,23 +34,23 @@ def raise_priority() -> None:
     # alone, because the user's other programs are in it.
     if (nice := os.getpriority(os.PRIO_PROCESS, 0)) < 0 and os.getsid(0) == os.getpid():
         _write(_AUTOGROUP, nice)
-    if _oom_score_adjust() == 0:
-        _write(_OOM_SCORE, OOM_SCORE_ADJUST)
+    if _oom_score_adjust() in (0, OOM_SCORE_ADJUST):
+        _write(_OOM_SCORE, OOM_SCORE_ADJUST if is_expendable else 0)
 
 
 def normal_priority_hook(then: Callable[[], None] | None = None) -> Callable[[], None] | None:
-    """Return a pre-exec function that gives up any raised priority and then calls ``then``.
+    """Return a pre-exec function that restores the normal priorities and then calls ``then``.
 
-    If no priority is raised, return ``then`` itself: without a pre-exec function, a start is cheaper.
+    If they are normal, return ``then`` itself: without a pre-exec function, a start is cheaper.
     """
-    is_favoured, is_protected = os.getpriority(os.PRIO_PROCESS, 0) < 0, _oom_score_adjust() < 0
-    if not (is_favoured or is_protected):
+    is_favoured, is_adjusted = os.getpriority(os.PRIO_PROCESS, 0) < 0, _has_own_oom_score()
+    if not (is_favoured or is_adjusted):
         return then
 
     def lower() -> None:
         if is_favoured:
             os.setpriority(os.PRIO_PROCESS, 0, 0)
-        if is_protected:
+        if is_adjusted:
             _write(_OOM_SCORE, 0)
         if then is not None:
             then()
@@ -67,8 +69,12 @@ def lower_child_priority(pid: int) -> None:
     if os.getpriority(os.PRIO_PROCESS, 0) < 0:
         with suppress(OSError):
             os.setpriority(os.PRIO_PROCESS, pid, 0)
-    if _oom_score_adjust() < 0:
+    if _has_own_oom_score():
         _write(_OOM_SCORE.parents[1] / str(pid) / _OOM_SCORE.name, 0)
+
+
+def _has_own_oom_score() -> bool:
+    return not 0 <= _oom_score_adjust() < OOM_SCORE_ADJUST
 
 
 def _oom_score_adjust() -> int:

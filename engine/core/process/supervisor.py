@@ -7,11 +7,13 @@ The backoff is a pure function (``next_delay_ms``), and a thin asyncio layer app
 import asyncio
 import os
 import signal
+import subprocess
 import sys
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import BinaryIO
 
 import msgspec
 import structlog
@@ -19,6 +21,7 @@ import structlog
 from engine.core.clock import Clock
 from engine.core.io.files import replace_file
 from engine.core.io.shared_files import read_file
+from engine.core.process.exit_watch import ExitWatch
 from engine.core.process.fork_server import ForkedProcess, ForkServer
 from engine.core.process.parent_watch import die_with_parent_hook
 
@@ -48,6 +51,40 @@ def next_delay_ms(failures: int) -> int:
     return 0 if failures == 0 else min(MAX_DELAY_MS, FIRST_DELAY_MS << min(failures - 1, 10))
 
 
+class DetachedProcess:
+    """A child that can outlive this process. asyncio would kill one of its own at exit."""
+
+    def __init__(self, child: "Child", output: BinaryIO) -> None:
+        self._process = subprocess.Popen(
+            child.argv,
+            stdin=subprocess.PIPE,
+            stdout=output,
+            stderr=output,
+            env=child.environment,
+            start_new_session=True,
+        )
+        self.pid, self.stdin = self._process.pid, self._process.stdin
+        self.send_signal, self.kill = self._process.send_signal, self._process.kill
+
+    @property
+    def returncode(self) -> int | None:
+        """The exit code, or None while the process runs."""
+        return self._process.poll()
+
+    async def wait(self) -> int:
+        """Wait until the process has exited, and return its ``returncode``."""
+        exited = asyncio.Event()
+        with closing(ExitWatch(exited.set)) as watch:
+            while (code := self.returncode) is None:
+                await (exited.wait() if watch.follow([self.pid]) else asyncio.sleep(0.1))
+        if self.stdin is not None:
+            self.stdin.close()
+        return code
+
+
+Process = asyncio.subprocess.Process | ForkedProcess | DetachedProcess
+
+
 @dataclass
 class Child:
     """A process to keep running."""
@@ -56,7 +93,7 @@ class Child:
     argv: list[str]
     log_file: Path
     environment: Mapping[str, str] | None = None
-    process: asyncio.subprocess.Process | ForkedProcess | None = None
+    process: Process | None = None
     restarts: int = 0
     failures: int = 0
     started_ns: int = 0
@@ -64,7 +101,7 @@ class Child:
     """The start time in Unix milliseconds, for display."""
     task: asyncio.Task[None] | None = field(default=None, repr=False)
     outlives: bool = False
-    """Whether the child keeps running if the supervisor is killed, and handles its own shutdown."""
+    """Whether the child keeps running if the supervisor is killed or fails, and handles its own shutdown."""
     isolated_name: str = ""
     """The name by which the launcher knows the child, if the child can run as a user of its own."""
 
@@ -92,6 +129,8 @@ class Supervisor:
         self._stopping = False
         self.shares_stderr = False
         """Whether the children write to this process's standard error instead of their log files."""
+        self.on_crash: Callable[[Child, int], None] = lambda _child, _code: None
+        """Called with the exit code of each child that has failed or was killed."""
 
     @property
     def states(self) -> list[ProcessState]:
@@ -132,15 +171,21 @@ class Supervisor:
             self._children[new] = child
             self._on_change(self.states)
 
-    async def stop(self) -> None:
-        """Stop all children in parallel with SIGTERM and then SIGKILL. None is left when this returns."""
+    async def stop(self, *, after_failure: bool = False) -> None:
+        """Stop all children in parallel with SIGTERM and then SIGKILL.
+
+        None is left when this returns, except for those that outlive a failure of this process.
+        """
+        if after_failure:
+            await asyncio.sleep(0.1)  # They may have just been added.
         self._stopping = True
         tasks = [child.task for child in self._children.values() if child.task is not None]
         for task in tasks:
             task.cancel()
         # A task that is cancelled during a start kills its own process before it finishes.
         await asyncio.gather(*tasks, return_exceptions=True)
-        await asyncio.gather(*(end(child.process) for child in self._children.values()))
+        ending = (it for it in self._children.values() if not (after_failure and it.outlives))
+        await asyncio.gather(*(end(child.process) for child in ending))
         self._on_change(self.states)
 
     async def _keep(self, child: Child) -> None:
@@ -148,7 +193,7 @@ class Supervisor:
             await asyncio.sleep(next_delay_ms(child.failures) / 1000)
             try:
                 await self._start(child)
-            except OSError as error:
+            except (OSError, RuntimeError) as error:  # The latter means that no thread can start.
                 child.failures += 1
                 log.error("child_not_started", name=child.name, why=str(error))
                 continue
@@ -158,18 +203,24 @@ class Supervisor:
             child.failures = 1 if lived_ms >= STABLE_MS else child.failures + 1
             child.restarts += 1
             log.warning("child_ended", name=child.name, code=code, lived_ms=lived_ms)
+            if code:
+                self.on_crash(child, code)
             self._on_change(self.states)
 
+    def _open_log(self, child: Child) -> BinaryIO:
+        if not self.shares_stderr:
+            with suppress(OSError):  # A read-only disk must not keep the notifier from starting.
+                return child.log_file.open("ab")
+        return os.fdopen(os.dup(2), "wb")
+
     async def _start(self, child: Child) -> None:
-        with (
-            os.fdopen(os.dup(2), "wb")
-            if self.shares_stderr
-            else child.log_file.open("ab") as output
-        ):
+        with self._open_log(child) as output:
             ours = child.argv[0] == sys.executable and child.environment is None
             if self._start_isolated is not None and child.isolated_name:
                 child.process = await self._start_isolated(child.isolated_name, output.fileno())
-            elif self._forks is not None and ours and not child.outlives:
+            elif child.outlives:
+                child.process = DetachedProcess(child, output)
+            elif self._forks is not None and ours:
                 child.process = await self._forks.start(child.argv, output.fileno())
             else:
                 child.process = await asyncio.create_subprocess_exec(
@@ -178,7 +229,7 @@ class Supervisor:
                     stdout=output,
                     stderr=output,
                     env=child.environment,
-                    preexec_fn=None if child.outlives else die_with_parent_hook(os.getpid()),
+                    preexec_fn=die_with_parent_hook(os.getpid()),
                     start_new_session=True,
                 )
         child.started_ns, child.started_ms = self._clock.monotonic_ns(), self._clock.unix_ms()
@@ -190,7 +241,7 @@ def _pid_of(child: Child) -> int:
     return process.pid if process is not None and process.returncode is None else 0
 
 
-async def end(process: asyncio.subprocess.Process | ForkedProcess | None) -> None:
+async def end(process: Process | None) -> None:
     """Stop a process that we started: close its stdin, send SIGTERM, and kill it after the grace period."""
     if process is None or process.returncode is not None:
         return

@@ -40,6 +40,24 @@ def import_apprise() -> Any:  # noqa: ANN401 -- a package that need not be there
     return apprise
 
 
+def apprise_urls(secrets: Secrets) -> list[str]:
+    """Return the URLs of the servers that the services in ``apprise-urls`` use, as far as Apprise shows them.
+
+    Raises:
+        Malformed: The package or the secret is missing.
+    """
+    urls = []
+    for line in secrets.need("apprise-urls").split():
+        if (service := import_apprise().Apprise.instantiate(line)) is None:
+            continue
+        fixed = [getattr(service, name, None) for name in ("notify_url", "api_url")]
+        # The host part of a hosted service's URL is often a token, which must not be looked up.
+        is_server = "host" in service.template_tokens and service.host
+        urls += [f"https://{service.host}"] if is_server else []
+        urls += [it for it in fixed if isinstance(it, str) and "{" not in it.partition(".")[0]]
+    return urls
+
+
 class AppriseChannel:
     """Channel that notifies the services listed in the secret ``apprise-urls``."""
 

@@ -4,6 +4,7 @@ import asyncio
 import os
 import signal
 from collections.abc import Sequence
+from contextlib import suppress
 
 from engine.core.clock import Clock
 from engine.core.process.parent_watch import die_with_parent_hook
@@ -37,7 +38,8 @@ async def run_with_stdin(argv: Sequence[str], message: bytes, within_s: float) -
     finally:
         if process.returncode is None:
             # The command has its own process group, so this also kills its children.
-            os.killpg(process.pid, signal.SIGKILL)
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
     return f"{argv[0]} exited with status {process.returncode}" if process.returncode else ""
 

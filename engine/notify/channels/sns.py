@@ -60,6 +60,19 @@ def render_sns_message(notification: Notification, zone: tzinfo | None) -> dict[
     }
 
 
+def sns_endpoint(topic_arn: str, profile: str) -> str:
+    """Return the URL to which pages for a topic are sent, or "" if the AWS settings are invalid."""
+    from engine.core.aws.clients import AWS_ERRORS, new_session
+
+    try:
+        session = new_session(profile, sns_region(topic_arn))
+        # With these keys, the client does not search for credentials. It sends nothing.
+        client = session.client("sns", aws_access_key_id="-", aws_secret_access_key="-")  # noqa: S106
+    except AWS_ERRORS:
+        return ""
+    return str(client.meta.endpoint_url)
+
+
 class SnsChannel:
     """Channel that publishes each notification to one SNS topic."""
 

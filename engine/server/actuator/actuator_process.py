@@ -11,6 +11,7 @@ from contextlib import (
     suppress,
 )
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 import structlog
@@ -33,6 +34,7 @@ from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverifi
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
+from engine.core.process.disk_space import WAL_RESERVE_BYTES, keep_space_reserved
 from engine.core.process.instance_lock import init_locked_process
 from engine.core.process.release import release_running
 from engine.core.process.scheduler import current_scheduler, next_tick
@@ -230,6 +232,9 @@ async def _serve_bus(
             learning = tasks.create_task(
                 peers.record_calls(config, ordered.submit, actuator.is_busy)
             )
+            journals = (paths.actuator / "journal.sqlite", paths.hands)
+            reserves = {Path(f"{it}-wal"): WAL_RESERVE_BYTES // 3 for it in journals}
+            reserving = tasks.create_task(keep_space_reserved(reserves))
             agents = [it.id for it in genesis.agents]
             relaying = tasks.create_task(export_sockets(paths, bus, signer, agents))
             await run_until_event(
@@ -241,6 +246,7 @@ async def _serve_bus(
             mapping.cancel()
             learning.cancel()
             relaying.cancel()
+            reserving.cancel()
     finally:
         await bus.close()
 

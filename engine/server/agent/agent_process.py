@@ -4,6 +4,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
+from pathlib import Path
 
 import msgspec
 import structlog
@@ -41,10 +42,16 @@ from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import encode
 from engine.core.interfaces import Bus
+from engine.core.io.append_file import spare_of
 from engine.core.io.shared_files import inbox_path, own_exchange
 from engine.core.paths import DataPaths
 from engine.core.process.cpu_wait import waited_ms
-from engine.core.process.disk_space import DiskSpaceGuard
+from engine.core.process.disk_space import (
+    LOG_RESERVE_BYTES,
+    WAL_RESERVE_BYTES,
+    DiskSpaceGuard,
+    keep_space_reserved,
+)
 from engine.core.process.garbage_collection import reduce_gc_frequency
 from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr
@@ -230,6 +237,8 @@ class Agent:
                     ),
                 }.items():
                     tasks.create_task(work, name=name)
+                if self._settings is not None:
+                    tasks.create_task(keep_space_reserved(_reserves(self._folder)), name="reserve")
         finally:
             self._spoken.close()
             self._store.close()
@@ -523,6 +532,13 @@ class Agent:
                 events = tuple(self._trace)
                 self._trace.clear()
                 await self._bus.publish(f"trace.{self._id}", encode(events))
+
+
+def _reserves(folder: Path) -> dict[Path, int]:
+    """Return the files to which an agent writes before it votes, each with the space to reserve."""
+    votes = folder / "votes"
+    logs = dict.fromkeys((votes, spare_of(votes), folder / "spoken"), LOG_RESERVE_BYTES)
+    return {folder / "ledger.sqlite-wal": WAL_RESERVE_BYTES, **logs}
 
 
 BusWrapper = Callable[[Bus, Signer, Genesis], Bus]

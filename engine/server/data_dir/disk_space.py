@@ -44,9 +44,7 @@ def format_bytes(size: int) -> str:
 def describe_low_disk(space: DiskCapacity, root: str) -> str:
     """Describe the effect of low disk space on the instance in ``root``. Return "" if there is enough."""
     # True wherever the agents run: those on other nodes do not use this disk.
-    effect = (
-        "agents on this node stop voting, and automatic fixes stop unless other nodes have a quorum"
-    )
+    effect = "agents on this node can vote only until their reserved space is used up"
     if space.free < MIN_FREE_BYTES:
         return f"the disk of {root} is full: {effect}"
     if bound := low_space_threshold(space):

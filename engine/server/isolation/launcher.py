@@ -17,6 +17,7 @@ from engine.core.io.shared_files import EXCHANGE_VARIABLE, granted
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import CODE_ROOT, ChildCommand, serve_forks
 from engine.core.process.parent_watch import die_with_parent_hook
+from engine.core.process.priority import raise_priority
 from engine.core.process.privileges import become_user, expose_directories
 from engine.core.process.server_binaries import nats_server
 from engine.server.data_dir.ownership import give_to_process
@@ -85,6 +86,7 @@ def _enter(
 
 def main() -> None:
     """Serve requests for the data directory in the first argument. The others are modules to preload."""
+    raise_priority()
     paths = DataPaths(Path(sys.argv[1]))
     serve_forks(sys.argv[2:], partial(_admit, paths, genesis.read(paths.genesis).n))
 

@@ -1,10 +1,10 @@
-"""The notifier's process. Each cluster has one, which sends all notifications while the engine runs."""
+"""The notifier's process. Each cluster has one, which sends all notifications and outlives the engine."""
 
 import asyncio
 import os
 from collections import deque
 from collections.abc import Awaitable, Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from typing import Protocol
 
@@ -17,8 +17,9 @@ from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.child_config import read_child_config, write_child_config
 from engine.core.process.instance_lock import init_locked_process, lock_holder_pid
-from engine.core.process.scheduler import current_scheduler
-from engine.core.signing import Ed25519Signer, Signer
+from engine.core.process.scheduler import current_scheduler, next_tick
+from engine.core.signing import Ed25519Signer, KeyFileError, Signer
+from engine.notify.addresses import AddressBook, channel_hosts
 from engine.notify.ask_subprocess import AskRunner
 from engine.notify.aws_secrets import ReferencedSecrets
 from engine.notify.channel_setup import build_channels, zone_of
@@ -41,10 +42,11 @@ from engine.notify.message import NotificationMessage, message_of
 from engine.notify.message import format_time_of_day as time_of_day
 from engine.notify.responses import NotificationResponse
 from engine.notify.secrets import SECRET_VARIABLES, Secrets
-from engine.notify.self_monitoring import ENGINE_SILENCE_MS
+from engine.notify.self_monitoring import ENGINE_SILENCE_MS, NOTHING_OBSERVED
 from engine.notify.sender import DesiredNotification, Sender
 from engine.notify.settings import TEST_VARIABLE, NotifierProcessConfig, NotifyConfig
 from engine.notify.startup_check import StartupCheck
+from engine.server.notifier.engine_watch import EngineWatch
 from engine.web.address import read_web_address
 from engine.web.pages import IncidentWebPages
 from engine.web.site_socket import serve_site
@@ -52,6 +54,8 @@ from engine.web.site_socket import serve_site
 DISPATCH_INTERVAL_S, IDLE_DISPATCH_INTERVAL_S = 0.25, 4.0
 ENGINE_POLL_INTERVAL_S, MAX_WITHOUT_ENGINE_S = 1.0, 86_400.0
 """While the engine is down: how often to check for a new one, and how long to keep running."""
+NEW_ENGINE_POLLS = 10
+"""A new engine must last this many polls, or else its own notifier might not get to page."""
 TASK_RESTART_DELAY_S = 5.0
 """Delay before a crashed auxiliary task is restarted."""
 SECRETS_WAIT_S = 3.0
@@ -94,6 +98,9 @@ def _has_secret(secrets: Secrets, name: str) -> bool:
 
 def write_notifier_config(paths: DataPaths, orders: NotifierProcessConfig) -> None:
     """Save the notifier's configuration in the data directory for its next start."""
+    with suppress(Malformed):
+        if read_notifier_config(paths) == orders:
+            return  # The disk may be full.
     write_child_config(paths.teller_orders, orders)
 
 
@@ -107,36 +114,66 @@ def read_notifier_config(paths: DataPaths) -> NotifierProcessConfig:
 
 
 async def run_notifier(paths: DataPaths) -> None:
-    """Run the notifier for the given data directory until cancelled.
+    """Run the notifier for the given data directory.
+
+    It returns when its settings change or the engine is stopped, so that its supervisor starts it
+    with the new settings and release.
 
     Raises:
         Malformed: Another notifier is running, or a file is invalid.
-        KeyFileError: The notifier's key is unusable.
     """
     # Allow only one notifier, because two would send everything twice.
     await init_locked_process(paths.teller, "teller")
+    # systemd starts the notifier without a channel too.
+    while not paths.teller_orders.exists():  # noqa: ASYNC110
+        await asyncio.sleep(ENGINE_POLL_INTERVAL_S)
     orders = read_notifier_config(paths)
     try:
         AWS_SECRETS.add_from_file(paths.settings, SECRET_VARIABLES)
     except Malformed as error:
         log.warning("secret_not_used", why=str(error))
     await AWS_SECRETS.prefetch(*SECRET_VARIABLES, timeout_s=SECRETS_WAIT_S)
-    signer = Ed25519Signer.load_or_create(paths.teller / "key")
+    clock = SystemClock()
+    watch = EngineWatch(paths, clock)
     with closing(open_journal(paths.teller_journal)) as journal:
-        async with aiohttp.ClientSession() as session:
-            teller = Notifier(paths, orders, signer, journal, session, SystemClock())
+        async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as tasks:
+            teller = Notifier(paths, orders, _load_key(paths), journal, session, clock, watch=watch)
             current_scheduler().allow_idle()
-            await teller.run()
+            running = tasks.create_task(teller.run())
+            await _until_outdated(paths, orders, watch)
+            running.cancel()
 
 
-async def until_replaced(paths: DataPaths) -> None:
-    """Wait until a new engine process starts, or for at most a day.
+def _load_key(paths: DataPaths) -> Signer:
+    """Return the notifier's key, or else a temporary one. Only the ledger's records need the real one."""
+    try:
+        return Ed25519Signer.load_or_create(paths.teller / "key")
+    except (KeyFileError, OSError) as error:
+        log.error("key_not_used", why=str(error))
+        return Ed25519Signer.from_seed(os.urandom(32))
+
+
+async def _until_outdated(
+    paths: DataPaths, orders: NotifierProcessConfig, watch: EngineWatch
+) -> None:
+    while not watch.is_engine_stopped and paths.teller_orders.exists():
+        with suppress(Malformed):
+            if read_notifier_config(paths) != orders:
+                return
+        await next_tick(ENGINE_POLL_INTERVAL_S, IDLE_DISPATCH_INTERVAL_S)
+
+
+async def until_replaced(paths: DataPaths, engine_pid: int = 0) -> None:
+    """Wait until an engine other than ``engine_pid`` has run for a while, or for at most a day.
 
     This keeps the notifier running after the engine has died, so that it can report that outage.
     """
+    holders: deque[int] = deque(maxlen=NEW_ENGINE_POLLS)
     for _ in range(int(MAX_WITHOUT_ENGINE_S / ENGINE_POLL_INTERVAL_S)):
         await asyncio.sleep(ENGINE_POLL_INTERVAL_S)
-        if lock_holder_pid(paths.engine) or not paths.teller.exists():
+        holders.append(pid := lock_holder_pid(paths.engine))
+        is_replaced = pid not in (0, engine_pid) and holders.count(pid) == NEW_ENGINE_POLLS
+        if is_replaced or not paths.teller.exists():
             return
 
 
@@ -152,10 +189,12 @@ class Notifier:
         session: aiohttp.ClientSession,
         clock: Clock,
         secrets: Secrets | None = None,
+        watch: EngineWatch | None = None,
     ) -> None:
         """Set up the channels and resume from the state in ``journal``.
 
-        By default, the secrets are those in the directory that the settings name.
+        By default, the secrets are those in the directory that the settings name. With ``watch``,
+        the notifier also pages about an engine that has never reported.
         """
         self._paths = paths
         self._signer = signer
@@ -163,6 +202,9 @@ class Notifier:
         self._clock = clock
         self._tell = tell = orders.tell or NotifyConfig()
         secrets = secrets or ReferencedSecrets(tell.secrets)
+        self._watch = watch
+        hosts = partial(channel_hosts, orders, secrets)
+        self._addresses = AddressBook(paths.teller / "addresses.json", hosts, clock)
         crew = list(
             build_channels(tell, secrets, session, clock, journal.newest_receipt, orders.handover)
         )
@@ -186,9 +228,9 @@ class Notifier:
         self.pages = None
         if tell.public_url:
             self.pages = IncidentWebPages(tell, paths.links_key, journal, self.take, clock, paths)
-        self._situation: EngineStatusReport | None = None
+        self._situation = watch.assumed_report if watch is not None else None
         self._has_report = asyncio.Event()
-        self._heard_ms = 0
+        self._heard_ms = self._monotonic_ms()
         self._knows_messages = False
         self._early: deque[NotificationResponse] = deque(maxlen=MAX_EARLY_RESPONSES)
         self._heartbeat = Heartbeat(secrets, session) if tell.heartbeat else None
@@ -227,7 +269,20 @@ class Notifier:
 
     async def run(self) -> None:
         """Serve the engine's socket, dispatch and send notifications until cancelled."""
-        async with serve_engine(self._paths.teller_socket, self.hear), asyncio.TaskGroup() as tasks:
+        with self._addresses.installed():
+            await self._run_tasks()
+
+    async def _serve_engine(self) -> None:
+        async with serve_engine(self._paths.teller_socket, self.hear):
+            await asyncio.Event().wait()
+
+    async def _run_tasks(self) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            # On a read-only disk there is no socket, and the page says so.
+            tasks.create_task(_keep_restarting(self._serve_engine))
+            tasks.create_task(_keep_restarting(self._addresses.run))
+            if self._watch is not None:
+                tasks.create_task(_keep_restarting(self._watch.run))
             tasks.create_task(self._think())
             if self.pages is not None and self._paths.is_isolated:
                 serve = partial(serve_site, self._paths.site_socket, self.pages.site, self._clock)
@@ -253,6 +308,8 @@ class Notifier:
         """
         self._situation, self._heard_ms = situation, self._monotonic_ms()
         self._has_report.set()
+        if self._watch is not None:
+            self._watch.hear(situation)
         said = self._dispatcher.say(situation, self._signer, self._clock.unix_ms())
         return NotifierReply(self.notices, said, self._startup_check.results)
 
@@ -332,7 +389,10 @@ class Notifier:
             monotonic_ms,
             self._journal.standing(),
             self._has,
+            self._watch.observed if self._watch is not None else NOTHING_OBSERVED,
         )
+        if self._situation.is_assumed and not wanted:
+            return
         self._knows_messages = True
         early = [it for it in self._early if self._dispatcher.take(it, now_ms)]
         self._early.clear()

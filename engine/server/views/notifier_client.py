@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 import structlog
 from msgspec.structs import replace
@@ -20,11 +20,18 @@ from engine.core.types import IncidentKey, Signed, Submission
 from engine.incidents.views.situation import closed_incident_summaries, troubles
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.engine_socket import NotifierConnection
-from engine.notify.engine_status import CurrentUserImpact, EngineStatusReport, NotifierReply
+from engine.notify.engine_status import (
+    CurrentUserImpact,
+    EngineStatusReport,
+    NotifierReply,
+    WatchedService,
+)
 from engine.notify.responses import NOTIFIER_AUTHOR
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
 from engine.remediation.resources.bindings import Binding
 from engine.server.nodes.own_host_incidents import OwnHostIncidents
+from engine.stream.state import Health, ScreenState
+from engine.stream.system_map import status_of
 from engine.summary.impact import ImpactTracker
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -150,6 +157,28 @@ def _no_channel_notice(situation: EngineStatusReport) -> str:
     newest = situation.alarms[-1]
     who = newest.service or newest.incident or newest.id
     return f"{who}: nobody was paged: no channel is configured in [notify] or [handover]"
+
+
+def watched_services(
+    state: ScreenState, window: SlidingWindow, local: Collection[str], now_ms: int
+) -> tuple[WatchedService, ...]:
+    """Return the engine's own view of the services. The actuator reads those named in ``local``."""
+    watched = []
+    for spec in window.manifest.service:
+        shown = status_of(state, "service", spec.name)
+        if spec.job or shown.mute is not None:
+            continue
+        is_local = spec.name in local and not spec.place
+        status = window.status(spec.name) if is_local else None
+        watched.append(
+            WatchedService(
+                spec.name,
+                pid=status.process if status is not None and status.alive else 0,
+                problem=(shown.detail or "unhealthy") if shown.health is Health.BROKEN else "",
+                is_unread=is_local and not window.knows_status(spec.name, now_ms),
+            )
+        )
+    return tuple(watched)
 
 
 def situation_of(

@@ -14,7 +14,7 @@ from engine.consensus.client import MAX_WAITING, Overloaded, Submitter
 from engine.consensus.clients import ClientTable
 from engine.consensus.cluster.epoch_changes import EpochChanges, claim
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.effects import EpochStartProof
+from engine.consensus.effects import AnyRecord, EpochStartProof
 from engine.consensus.ledger.follower import LedgerFollower
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.ledger.verify import verify_ledger
@@ -425,10 +425,18 @@ async def test_voting_pauses_while_the_disk_is_full_and_then_resumes(
     monkeypatch.setattr("engine.core.process.disk_space.POLL_INTERVAL_S", 0.01)
     for runtime in four.runtimes.values():
         monkeypatch.setattr(runtime, "_room", DiskSpaceGuard(four.folder, lambda _: free[0]))
+    append = VoteLog.append
+
+    def without_a_reserve(votes: VoteLog, records: Sequence[AnyRecord]) -> None:
+        if not free[0]:
+            raise OSError(errno.ENOSPC, "No space left on device")
+        append(votes, records)
+
+    monkeypatch.setattr(VoteLog, "append", without_a_reserve)
 
     submitted = asyncio.create_task(four.submitter().submit(_freeze("x")))
 
-    await until(lambda: not any(runtime.ready for runtime in four.runtimes.values()))
+    await until(lambda: not all(vars(it)["_room"].is_there for it in four.runtimes.values()))
     assert {store.head[0] for store in four.stores.values()} == {0}
     free[0] = MIN_FREE_BYTES
     async with asyncio.timeout(20):

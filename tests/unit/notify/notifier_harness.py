@@ -19,6 +19,7 @@ from engine.notify.engine_status import (
 )
 from engine.notify.journal import DeliveryJournal
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
+from engine.server.notifier.engine_watch import EngineWatch
 from engine.server.notifier.notifier_process import Notifier
 from tests.receivers.office import Office, open_office
 
@@ -104,11 +105,13 @@ class NotifierHarness:
         self._orders = self._read(lines)
         self.start()
 
-    def start(self) -> None:
+    def start(self, watch: EngineWatch | None = None) -> None:
         """Start a new process."""
         journal = DeliveryJournal(self.paths.teller_journal)
         self.journal = journal
-        self.teller = Notifier(self.paths, self._orders, SIGNER, journal, self._session, self.clock)
+        self.teller = Notifier(
+            self.paths, self._orders, SIGNER, journal, self._session, self.clock, watch=watch
+        )
         for sender in self.teller.senders.values():
             vars(sender)["_way"] = KillingChannel(vars(sender)["_way"], self._dies)
 

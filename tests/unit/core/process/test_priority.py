@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -39,7 +40,20 @@ def test_a_command_does_not_inherit_the_raised_priority() -> None:
         pytest.skip("this user may not raise a priority")
 
     assert nice == 0
-    assert oom_score >= 0
+    assert oom_score in (0, int(Path("/proc/self/oom_score_adj").read_text()))
+
+
+def test_the_kernel_kills_the_monitor_before_a_service_but_not_its_notifier() -> None:
+    script = """
+from engine.core.process.priority import raise_priority
+for is_expendable in (True, False):
+    raise_priority(is_expendable=is_expendable)
+    print(open("/proc/self/oom_score_adj").read())
+"""
+    if int(Path("/proc/self/oom_score_adj").read_text()):
+        pytest.skip("the tests run with an OOM score of their own")
+
+    assert printed_numbers(script) == [1000, 0]
 
 
 def test_a_process_without_the_permission_goes_on() -> None:

@@ -2,6 +2,7 @@
 
 import os
 import sqlite3
+import time
 from collections.abc import Coroutine
 from contextlib import closing
 from pathlib import Path
@@ -15,7 +16,7 @@ from engine.cli.finding import DoctorStatus
 from engine.cli.incident import default_data_dir
 from engine.consensus.ledger.follower import LedgerFault
 from engine.consensus.ledger.gaps import Gap, find_gap
-from engine.consensus.ledger.integrity import move_aside_if_damaged
+from engine.consensus.ledger.integrity import move_aside_if_damaged, moved_ledger_fault
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
@@ -172,13 +173,19 @@ def test_commands_find_the_instance_that_restore_says_to_start(
     assert live_instances() == []
 
 
-@pytest.mark.parametrize("is_row", [False, True])
-def test_a_corrupt_ledger_is_moved_aside_only_once(run: DataPaths, is_row: bool) -> None:
+def test_an_entry_that_this_release_cannot_decode_does_not_move_the_ledger(run: DataPaths) -> None:
+    damage(run, "UPDATE entries SET entry = zeroblob(9)")
+
+    move_aside_if_damaged(run.engine_ledger)
+
+    assert run.engine_ledger.exists()
+    assert moved_ledger_fault(run.engine_ledger, time.time()) is None
+
+
+def test_a_corrupt_ledger_is_moved_aside_only_once_and_is_reported(run: DataPaths) -> None:
     ledger, aside = run.engine_ledger, run.engine_ledger.with_suffix(".damaged")
-    move_aside_if_damaged(ledger)
-    assert not aside.exists()
-    damage(run, f"UPDATE entries SET entry = {'zeroblob(9)' if is_row else 'entry'}")
-    content = ledger.read_bytes() if is_row else ledger.read_bytes()[:4096] + b"\xff" * 16384
+    damage(run, "PRAGMA wal_checkpoint(TRUNCATE)")
+    content = ledger.read_bytes()[:4096] + b"\xff" * 16384
     ledger.write_bytes(content)
 
     move_aside_if_damaged(ledger)
@@ -188,3 +195,5 @@ def test_a_corrupt_ledger_is_moved_aside_only_once(run: DataPaths, is_row: bool)
 
     assert ledger.exists()
     assert aside.read_bytes() == content
+    assert str(aside) in str(moved_ledger_fault(ledger, time.time()))
+    assert moved_ledger_fault(ledger, time.time() + 3_600) is None

@@ -1,0 +1,81 @@
+"""What a process can still do when the host has no free threads or disk space."""
+
+import asyncio
+import errno
+import os
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+
+from engine.core.clock import SystemClock
+from engine.core.io import append_file
+from engine.core.io.append_file import AppendFile, spare_of
+from engine.core.process.daemon_thread import run_in_daemon_thread, start_thread_pool
+from engine.core.process.disk_space import reserve_space
+from engine.core.process.supervisor import Child, Supervisor, end
+from tests.until import until
+
+MIB = 1 << 20
+
+
+def test_blocking_calls_run_although_no_thread_can_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(_: threading.Thread) -> None:
+        raise RuntimeError("can't start new thread")
+
+    async def call_many() -> list[int]:
+        start_thread_pool()
+        with monkeypatch.context() as exhausted:
+            exhausted.setattr(threading.Thread, "start", refuse)
+            calls = [run(abs, -1) for run in (run_in_daemon_thread, asyncio.to_thread) * 20]
+            return await asyncio.gather(*calls)
+
+    assert asyncio.run(call_many()) == [1] * 40
+
+
+def test_reserved_space_is_allocated_but_is_no_content(tmp_path: Path) -> None:
+    (path := tmp_path / "votes").write_bytes(b"first")
+    if not reserve_space(path, MIB):
+        pytest.skip("this file system cannot reserve space")
+
+    assert path.stat().st_blocks * 512 >= MIB
+    assert path.read_bytes() == b"first"
+
+
+def test_a_log_is_compacted_into_its_spare_file_on_a_full_disk(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def no_room(*_: object, **__: object) -> None:
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    (path := tmp_path / "votes").write_bytes(b"old")
+    spare_of(path).write_bytes(b"left by an interrupted attempt")
+    monkeypatch.setattr(append_file, "replace_file", no_room)
+    log = AppendFile(path, 3)
+
+    log.replace([b"new", b" "])
+    log.append(b"vote")
+    with pytest.raises(OSError, match="No space"):
+        log.replace([b"newer"])
+    log.close()
+
+    assert path.read_bytes() == b"new vote"
+
+
+async def test_the_notifier_starts_without_a_log_and_outlives_only_a_failure(
+    tmp_path: Path,
+) -> None:
+    for has_failed in (False, True):
+        argv = [sys.executable, "-c", "import time; time.sleep(600)"]
+        child = Child("notifier", argv, tmp_path / "missing" / "log", outlives=True)
+        supervisor = Supervisor(SystemClock(), lambda _: None)
+        supervisor.add(child)
+        await until(lambda child=child: child.process is not None)
+
+        await supervisor.stop(after_failure=has_failed)
+
+        assert child.process is not None
+        is_running = child.process.returncode is None
+        await end(child.process)
+        assert is_running == has_failed
