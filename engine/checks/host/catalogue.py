@@ -1,6 +1,18 @@
 """The list of checks of the host and its containers. No I/O."""
 
-from engine.checks.host import clock, disks, dns, leaks, load, memory, processes, services, tables
+from engine.checks.host import (
+    clock,
+    disks,
+    dns,
+    leaks,
+    load,
+    memory,
+    postponed,
+    processes,
+    services,
+    starts,
+    tables,
+)
 from engine.checks.model import Check
 
 CHECKS: tuple[Check, ...] = (
@@ -9,9 +21,11 @@ CHECKS: tuple[Check, ...] = (
     disks.DELETED_LOG,
     *memory.CHECKS,
     *leaks.CHECKS,
+    *postponed.CHECKS,
     *load.CHECKS,
     *processes.CHECKS,
     *tables.CHECKS,
     *dns.CHECKS,
     *clock.CHECKS,
+    starts.START,
 )
