@@ -9,9 +9,9 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.core.installation import COMMAND
-from engine.core.io.files import DISK_FULL_ERRNOS
 from engine.core.io.shared_files import make_private_directory, pinned_directory
 from engine.core.paths import DataPaths
+from engine.core.process.disk_space import DISK_FULL_ERRNOS
 from engine.stream.link import EngineUnavailable
 from engine.stream.local_instances import EngineLocator
 from engine.web.address import WebAddress, read_web_address, web_directory

@@ -82,6 +82,10 @@ class DeliveryError(Exception):
         self.again_s = again_s
 
 
+class NoRecipientError(DeliveryError):
+    """The channel has accepted a notification, but has nobody to forward it to."""
+
+
 class Channel(Protocol):
     """A notification channel, such as Slack or email. Notifications are sent to it sequentially."""
 

@@ -9,6 +9,8 @@ from engine.notify.settings import PagingStep
 
 DELIVERY_TIMEOUT_MS = 30_000
 """If a channel has not delivered a page within this time, the next step is paged."""
+UNCONFIRMED_CHANNELS = frozenset({"teams"})
+"""These accept a page before they try to post it. The next step follows as if they had failed."""
 MAX_FAST_ROUNDS = 6
 """Number of unacknowledged paging rounds at the normal pace, after which paging slows down."""
 SLOW_ROUND_INTERVAL_MS = 3_600_000
@@ -135,6 +137,10 @@ def _advance_escalation(
 ) -> None:
     waited_ms = now_ms - call.since_ms
     if has_it:
+        is_unconfirmed = steps[call.step].by in UNCONFIRMED_CHANNELS
+        is_late = is_unconfirmed and waited_ms >= DELIVERY_TIMEOUT_MS
+        if is_late and call.turn(call.step + 1, on_duty, now_ms):
+            return
         # PagerDuty has its own escalation policy, so do not advance past it.
         if steps[call.step].by == "pagerduty" or waited_ms < 1_000 * steps[call.step].wait_s:
             return

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, digest_of
 from engine.core.io.files import replace_file
-from engine.notify.channel import DeliveryError, Notification
+from engine.notify.channel import DeliveryError, NoRecipientError, Notification
 from engine.notify.channel_check import sample_notifications
 from engine.notify.channel_setup import ConfiguredChannel
 from engine.notify.delivery import DeliveryMode
@@ -159,6 +159,8 @@ def _read_records(file: Path) -> dict[str, _TestRecord]:
 async def _send(channel: ConfiguredChannel, notification: Notification) -> DeliveryError | None:
     try:
         await channel.way.send(notification)
+    except NoRecipientError:
+        return None  # A new subscription takes time, and a deployment checks it separately.
     except DeliveryError as error:
         return error
     except Malformed as error:

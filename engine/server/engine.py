@@ -51,10 +51,11 @@ from engine.core.aws.deployment_report import REPORT
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
 from engine.core.installation import COMMAND
+from engine.core.io.reserved_space import WAL_RESERVE_BYTES
 from engine.core.net.access import ListenConfig
 from engine.core.net.certificates import first_certificate, own_certificate, read_pem
 from engine.core.paths import DataPaths
-from engine.core.process.disk_space import WAL_RESERVE_BYTES, RetriedWrites, keep_space_reserved
+from engine.core.process.disk_space import RetriedWrites, keep_space_reserved
 from engine.core.process.garbage_collection import reduce_gc_frequency
 from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.process.supervisor import Supervisor

@@ -115,7 +115,10 @@ CALLS = (
     AwsCallGroup(METRICS, ("engine",), AwsResourceScope.OWN_METRICS, ("cloudwatch:PutMetricData",)),
     AwsCallGroup(METRICS, ("engine",), AwsResourceScope.STATE, ("dynamodb:PutItem",)),
     AwsCallGroup(
-        "engine/notify/channels/sns.py", ("engine",), AwsResourceScope.PEOPLE, ("sns:Publish",)
+        "engine/notify/channels/sns.py",
+        ("engine",),
+        AwsResourceScope.PEOPLE,
+        ("sns:Publish", "sns:ListSubscriptionsByTopic"),
     ),
     AwsCallGroup(
         "engine/core/aws/secret_store.py",

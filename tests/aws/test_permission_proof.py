@@ -152,6 +152,7 @@ def test_every_fix_is_allowed(roles_of, name):
 def test_the_engine_reports_and_pages_through_encrypted_resources(roles_of, name):
     calls = [
         ("sns:Publish", {"TopicArn": TOPIC, "Message": "down"}),
+        ("sns:ListSubscriptionsByTopic", {"TopicArn": TOPIC}),
         ("sns:Publish", {"TopicArn": arn("sns", f"ic-{name}-people"), "Message": "down"}),
         ("secretsmanager:GetSecretValue", {"SecretId": "pager"}),
         ("dynamodb:PutItem", {"TableName": f"ic-{name}-state", "Item": {}}),

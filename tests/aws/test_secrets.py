@@ -85,6 +85,8 @@ async def test_sns_delivers_until_the_topic_is_deleted(aws: RunningEmulator) -> 
     sns, sqs = aws.client("sns"), aws.client("sqs")
     topic = sns.create_topic(Name="pages")["TopicArn"]
     queue = sqs.create_queue(QueueName="pages")["QueueUrl"]
+    with pytest.raises(DeliveryError, match="no confirmed subscriber"):
+        await SnsChannel(topic).send(PAGE)
     sns.subscribe(TopicArn=topic, Protocol="sqs", Endpoint=topic.replace(":sns:", ":sqs:"))
     await SnsChannel(topic).send(PAGE)
     (received,) = sqs.receive_message(QueueUrl=queue, WaitTimeSeconds=5)["Messages"]
@@ -143,6 +145,7 @@ async def test_notifier_tests_channels_once_with_fetched_secrets(
         assert events == []
         stored = b"".join(it.read_bytes() for it in paths.root.rglob("*") if it.is_file())
         assert not [name for name, it in values.items() if it.encode() in stored]
+        aws.client("sns").subscribe(TopicArn=topic, Protocol="sms", Endpoint="+15555550100")
         command = await asyncio.create_subprocess_exec(
             sys.executable, "main.py", "notify", "test", "--config", paths.settings
         )

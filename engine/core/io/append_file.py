@@ -5,12 +5,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from engine.core.io.files import DISK_FULL_ERRNOS, PRIVATE, fsync_directory, replace_file
-
-
-def spare_of(path: Path) -> Path:
-    """Return the file that, if it exists, replaces the one at ``path`` when no new file has room."""
-    return path.with_suffix(".spare")
+from engine.core.io.files import PRIVATE, fsync_directory, replace_file
+from engine.core.io.reserved_space import LOG_RESERVE_BYTES, reserve_space, spare_of
 
 
 class AppendFile:
@@ -56,23 +52,21 @@ class AppendFile:
         self._end += len(record)
 
     def replace(self, content: Iterable[bytes]) -> None:
-        """Replace the whole file.
+        """Replace the whole file. If it has a spare file, that needs no free disk space.
 
         Raises:
             OSError: the file has either its old or its new content.
         """
         self._may_be_replaced = True
-        data = b"".join(content)
-        try:
-            replace_file(self._path, data, mode=PRIVATE, durable=True)
-        except OSError as error:
-            if error.errno not in DISK_FULL_ERRNOS or not spare_of(self._path).exists():
-                raise
-            self._replace_with_spare(data)
+        if not (spare := spare_of(self._path)).exists():
+            replace_file(self._path, content, mode=PRIVATE, durable=True)
+            self._reopen()
+            return
+        self._replace_with(spare, b"".join(content))
         self._reopen()
+        reserve_space(spare, LOG_RESERVE_BYTES)  # The old file's space has just become free.
 
-    def _replace_with_spare(self, data: bytes) -> None:
-        spare = spare_of(self._path)
+    def _replace_with(self, spare: Path, data: bytes) -> None:
         with spare.open("r+b") as file:
             file.write(data)
             file.flush()

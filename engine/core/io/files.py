@@ -1,6 +1,5 @@
 """Atomic file replacement, so that a reader sees either the old or the new content."""
 
-import errno
 import os
 import secrets
 import shutil
@@ -26,8 +25,6 @@ MIN_FREE_BYTES = 32 << 20
 An agent that has used up its reserved space waits for this much, because a vote must be on disk
 before it is sent.
 """
-DISK_FULL_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
-"""The errors of a write that has no space: disk full, quota exceeded or file too large."""
 
 
 def replace_file(

@@ -1,7 +1,6 @@
 """Reserving disk space and waiting for it, so that a process never acts on data it cannot persist."""
 
 import asyncio
-import ctypes
 import os
 import sqlite3
 from collections.abc import Callable, Mapping
@@ -11,17 +10,14 @@ from pathlib import Path
 import structlog
 
 from engine.core.installation import COMMAND
-from engine.core.io.append_file import spare_of
-from engine.core.io.files import DISK_FULL_ERRNOS, MIN_FREE_BYTES, PRIVATE
+from engine.core.io.files import MIN_FREE_BYTES
+from engine.core.io.reserved_space import reserve_space
 from engine.core.process.scheduler import next_tick
 
 POLL_INTERVAL_S = 1.0
 RESERVE_INTERVAL_S = 60.0
-WAL_RESERVE_BYTES = 12 << 20
-"""Room for about 700 commits. While the database cannot grow, SQLite keeps them in its WAL."""
-LOG_RESERVE_BYTES = 2 << 20
-"""Room for the votes on as many ledger entries."""
-_FALLOC_FL_KEEP_SIZE = 1
+DISK_FULL_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+"""The errors of a write that has no space: disk full, quota exceeded or file too large."""
 
 log = structlog.get_logger()
 
@@ -32,34 +28,13 @@ def free_bytes(folder: Path) -> int:
     return found.f_bavail * found.f_frsize
 
 
-def reserve_space(path: Path, size: int) -> bool:
-    """Allocate ``size`` bytes after the end of a file, and return whether that has worked.
-
-    Unlike space that is freed when the disk is full, no other program can take them. Never pass an
-    SQLite database itself, whose locks end when any descriptor closes. Its WAL has none.
-    """
-    with suppress(OSError):
-        descriptor = os.open(path, os.O_WRONLY | os.O_NOFOLLOW)
-        try:
-            if free_bytes(path.parent) < MIN_FREE_BYTES + size:
-                return False
-            end = ctypes.c_int64(os.fstat(descriptor).st_size + size)
-            libc = ctypes.CDLL(None)
-            fallocate = getattr(libc, "fallocate64", None) or libc.fallocate
-            return not fallocate(descriptor, _FALLOC_FL_KEEP_SIZE, ctypes.c_int64(0), end)
-        finally:
-            os.close(descriptor)
-    return False
-
-
 async def keep_space_reserved(sizes: Mapping[Path, int]) -> None:
     """Renew the reserve of each file until cancelled, so that a cleanup can be agreed on a full disk."""
     while True:
         for path, size in sizes.items():
-            if path == spare_of(path) and not path.exists():
-                with suppress(OSError):
-                    path.touch(PRIVATE)
-            reserve_space(path, size)
+            with suppress(OSError):
+                if free_bytes(path.parent) >= MIN_FREE_BYTES + size:
+                    reserve_space(path, size)
         await next_tick(RESERVE_INTERVAL_S)
 
 

@@ -9,8 +9,9 @@ from datetime import tzinfo
 from typing import Any
 
 import msgspec
+import structlog
 
-from engine.notify.channel import DeliveryError, Notification
+from engine.notify.channel import DeliveryError, NoRecipientError, Notification
 from engine.notify.channels.mail import DETAILS_HEADING
 from engine.notify.message import as_text, lines_of, to_plain_line
 from engine.notify.pages import phone_lines
@@ -31,6 +32,8 @@ _REMEDIES = {
     "InvalidClientTokenId": _CREDENTIALS_REMEDY,
     "ExpiredToken": _CREDENTIALS_REMEDY,
 }
+
+log = structlog.get_logger()
 
 
 def _shortened(text: str, limit: int) -> str:
@@ -87,10 +90,30 @@ class SnsChannel:
         """Publish a notification.
 
         Raises:
-            DeliveryError: The delivery failed or its outcome is unknown.
+            DeliveryError: The delivery failed or its outcome is unknown, or the topic has no subscriber.
         """
         await asyncio.to_thread(self._publish, render_sns_message(letter, self._zone))
+        if await asyncio.to_thread(self._lacks_subscribers):
+            raise NoRecipientError(
+                "the SNS topic has no confirmed subscriber",
+                "subscribe to the topic, and confirm the subscription",
+            )
         return {}
+
+    def _lacks_subscribers(self) -> bool:
+        """Check whether SNS drops what is published. Return False if that cannot be read."""
+        from botocore.parsers import ResponseParserError
+
+        from engine.core.aws.clients import AWS_ERRORS, error_code
+
+        try:
+            found = self._client.list_subscriptions_by_topic(TopicArn=self._topic_arn)
+        except (*AWS_ERRORS, ResponseParserError) as error:
+            log.warning("sns_subscribers_not_checked", why=error_code(error))
+            return False
+        # An unconfirmed subscription has the word PendingConfirmation in place of an ARN.
+        arns = (it.get("SubscriptionArn", "") for it in found.get("Subscriptions", ()))
+        return not found.get("NextToken") and not any(it.startswith("arn:") for it in arns)
 
     def _publish(self, arguments: dict[str, str]) -> None:
         from botocore.exceptions import HTTPClientError

@@ -33,8 +33,9 @@ from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.io.reserved_space import WAL_RESERVE_BYTES
 from engine.core.paths import DataPaths
-from engine.core.process.disk_space import WAL_RESERVE_BYTES, keep_space_reserved
+from engine.core.process.disk_space import keep_space_reserved
 from engine.core.process.instance_lock import init_locked_process
 from engine.core.process.release import release_running
 from engine.core.process.scheduler import current_scheduler, next_tick

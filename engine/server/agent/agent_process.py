@@ -42,16 +42,11 @@ from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import encode
 from engine.core.interfaces import Bus
-from engine.core.io.append_file import spare_of
+from engine.core.io.reserved_space import LOG_RESERVE_BYTES, WAL_RESERVE_BYTES, spare_of
 from engine.core.io.shared_files import inbox_path, own_exchange
 from engine.core.paths import DataPaths
 from engine.core.process.cpu_wait import waited_ms
-from engine.core.process.disk_space import (
-    LOG_RESERVE_BYTES,
-    WAL_RESERVE_BYTES,
-    DiskSpaceGuard,
-    keep_space_reserved,
-)
+from engine.core.process.disk_space import DiskSpaceGuard, keep_space_reserved
 from engine.core.process.garbage_collection import reduce_gc_frequency
 from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr

@@ -116,7 +116,11 @@ def _topic_statements(topic: str) -> list[Statement]:
         "kms:EncryptionContext:aws:sns:topicArn": topic,
     }
     return [
-        {"Effect": "Allow", "Action": ["sns:Publish"], "Resource": [topic]},
+        {
+            "Effect": "Allow",
+            "Action": ["sns:Publish", "sns:ListSubscriptionsByTopic"],
+            "Resource": [topic],
+        },
         {
             "Effect": "Allow",
             "Action": ["kms:Decrypt", "kms:GenerateDataKey"],

@@ -328,3 +328,19 @@ async def test_quiet_hours_hold_back_only_automatically_fixed_incidents(tmp_path
         await it.play(2)
 
         assert len(it.office.mail.mails) == 2
+
+
+@pytest.mark.parametrize("is_acknowledged", [False, True])
+async def test_a_card_that_teams_has_only_accepted_does_not_hold_up_the_next_step(
+    tmp_path: Path, is_acknowledged: bool
+) -> None:
+    settings = ("teams = true", 'mail = "ana@example.com"', 'page = ["teams", "mail"]')
+    async with notifier_harness(tmp_path, *settings) as it:
+        await it.play(20, trouble())
+        assert (len(it.office.teams.cards), mailed(it)) == (1, [])
+        if is_acknowledged:
+            answer(it)
+
+        await it.play(20, trouble())
+
+        assert mailed(it) == ([] if is_acknowledged else ["ana@example.com"])

@@ -11,9 +11,9 @@ import pytest
 
 from engine.core.clock import SystemClock
 from engine.core.io import append_file
-from engine.core.io.append_file import AppendFile, spare_of
+from engine.core.io.append_file import AppendFile
+from engine.core.io.reserved_space import reserve_space, spare_of
 from engine.core.process.daemon_thread import run_in_daemon_thread, start_thread_pool
-from engine.core.process.disk_space import reserve_space
 from engine.core.process.supervisor import Child, Supervisor, end
 from tests.until import until
 
@@ -54,10 +54,10 @@ def test_a_log_is_compacted_into_its_spare_file_on_a_full_disk(
     monkeypatch.setattr(append_file, "replace_file", no_room)
     log = AppendFile(path, 3)
 
+    log.replace([b"first"])
+    assert path.read_bytes() == b"first"
     log.replace([b"new", b" "])
     log.append(b"vote")
-    with pytest.raises(OSError, match="No space"):
-        log.replace([b"newer"])
     log.close()
 
     assert path.read_bytes() == b"new vote"
