@@ -1,6 +1,7 @@
 """Reserving disk space and waiting for it, so that a process never acts on data it cannot persist."""
 
 import asyncio
+import errno
 import os
 import sqlite3
 from collections.abc import Callable, Mapping
