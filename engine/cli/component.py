@@ -236,6 +236,7 @@ async def _until_asked_to_stop(
     """Run a coroutine until the process is asked to stop, then cancel it and wait for its cleanup."""
     from engine.core.process.daemon_thread import start_thread_pool
     from engine.core.process.parent_watch import shutdown_event
+    from engine.core.process.stall_watchdog import exit_if_stalled
 
     start_thread_pool()
     orphaned = asyncio.Event() if outlast is not None else None
@@ -248,6 +249,7 @@ async def _until_asked_to_stop(
             stop.set()
 
     alone = asyncio.ensure_future(go_on_alone())
+    watchdog = asyncio.ensure_future(exit_if_stalled(spares_start=True))
     work = asyncio.ensure_future(part)
     asked = asyncio.ensure_future(stop.wait())
     await asyncio.wait({work, asked}, return_when=asyncio.FIRST_COMPLETED)
@@ -259,6 +261,8 @@ async def _until_asked_to_stop(
     except asyncio.CancelledError:
         if not stop.is_set():
             raise
+    finally:
+        watchdog.cancel()
 
 
 def _first_leaf_error(group: BaseExceptionGroup[Exception]) -> Exception:

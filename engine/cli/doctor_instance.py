@@ -21,6 +21,7 @@ from engine.config.loader import settings_of
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.core.process.exit_record import read_all_exits
 from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
@@ -84,6 +85,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     This covers its telemetry sources, services, agents, actuator and notifications.
     """
     state, why = asyncio.run(read_state(EngineLocator(root)))
+    yield from _restart_loops(DataPaths(root))
     if state is None:
         hint = _INSTALLED_HINT if is_installed() else f"{COMMAND} serve engine --data-dir {root}"
         yield DoctorFinding("engine", DoctorStatus.MISSING, f"{root}: {why or 'no response'}", hint)
@@ -109,6 +111,12 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from node_findings(state)
     yield _check_notifications(paths)
     yield from redundancy_findings(state, paths)
+
+
+def _restart_loops(paths: DataPaths) -> Iterator[DoctorFinding]:
+    for process, record in read_all_exits(paths.teller).items():
+        if error := record.loop_error(time.time_ns() // 1_000_000):
+            yield DoctorFinding(process, DoctorStatus.MISSING, f"keeps restarting: {plain(error)}")
 
 
 def site_findings(state: ScreenState) -> Iterator[DoctorFinding]:

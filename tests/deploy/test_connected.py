@@ -274,7 +274,8 @@ async def hang():
     await asyncio.sleep(0)
     time.sleep(60)
 
-fencing.STALL_TIMEOUT_S = 1
+from engine.core.process import stall_watchdog
+stall_watchdog.STALL_TIMEOUT_S = 1
 asyncio.run(fencing.run_as_sole_owner(pathlib.Path(sys.argv[1]), hang()))
 """
 

@@ -158,6 +158,8 @@ def test_an_upgrade_from_the_previous_release_restarts_the_actuator_and_a_fix_ru
 
     host.wait_until_healthy()
     assert "admin upgrade" not in host.doctor()
+    host.shell(f"systemctl is-active {UNIT.replace('.', '-notifier.')}")
+    assert host.shell(f"cat /proc/{host.pid_of(UNIT)}/oom_score_adj") == "1000"
     assert_isolated(host, DATA, 6)
     assert "web" in sign_in(host)
     host.crash_and_wait_for_fix()

@@ -69,7 +69,9 @@ def read_exits(folder: Path, process: str) -> ExitRecord:
 
 def read_all_exits(folder: Path) -> dict[str, ExitRecord]:
     """Return the record of each process, by name."""
-    files = sorted(folder.glob(f"{_PREFIX}*{_SUFFIX}"))
+    files = []
+    with suppress(OSError):
+        files = sorted(folder.glob(f"{_PREFIX}*{_SUFFIX}"))
     names = [file.stem.removeprefix(_PREFIX) for file in files]
     return {name: read_exits(folder, name) for name in names}
 

@@ -5,7 +5,6 @@ the first engine still runs, and nothing informs that engine.
 """
 
 import asyncio
-import faulthandler
 import secrets
 from collections.abc import Coroutine
 from pathlib import Path
@@ -13,12 +12,11 @@ from pathlib import Path
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.core.process.stall_watchdog import exit_if_stalled
 
 CHECK_INTERVAL_S = 2.0
 READ_TIMEOUT_S = 60.0
 """Less than the usual lease of 90 s."""
-STALL_TIMEOUT_S = 300.0
-"""An engine whose event loop is blocked for this long prints its stacks and exits, so that ECS replaces it."""
 
 
 async def run_as_sole_owner(directory: Path, work: Coroutine[None, None, None]) -> None:
@@ -31,7 +29,7 @@ async def run_as_sole_owner(directory: Path, work: Coroutine[None, None, None]) 
     replace_file(file, token, durable=True)
     async with asyncio.TaskGroup() as tasks:
         working = tasks.create_task(work)
-        watchdog = tasks.create_task(_exit_if_stalled())
+        watchdog = tasks.create_task(exit_if_stalled())
         working.add_done_callback(lambda _: watchdog.cancel())
         while not (await asyncio.wait([working], timeout=CHECK_INTERVAL_S))[0]:
             try:
@@ -42,12 +40,3 @@ async def run_as_sole_owner(directory: Path, work: Coroutine[None, None, None]) 
                 ) from None
             if owner != token:
                 raise Malformed(f"another engine has taken over {directory}, so this one stops")
-
-
-async def _exit_if_stalled() -> None:
-    try:
-        while True:
-            faulthandler.dump_traceback_later(STALL_TIMEOUT_S, exit=True, file=2)
-            await asyncio.sleep(STALL_TIMEOUT_S / 10)
-    finally:
-        faulthandler.cancel_dump_traceback_later()

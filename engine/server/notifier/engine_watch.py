@@ -17,10 +17,12 @@ from engine.consensus.cluster import genesis
 from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, read_manifest
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
+from engine.core.io.files import MIN_FREE_BYTES
 from engine.core.lifecycle import EXPECTED_DOWN_STATES
 from engine.core.paths import DataPaths
+from engine.core.process.disk_space import free_bytes
 from engine.core.process.exit_record import read_all_exits, read_exits
-from engine.core.process.instance_lock import is_locked
+from engine.core.process.instance_lock import lock_holder_pid
 from engine.core.process.scheduler import next_tick
 from engine.core.process.socket_file import call_socket
 from engine.notify.engine_status import EngineStatusReport, WatchedService
@@ -81,13 +83,15 @@ class EngineWatch:
             unread = self._services.keys() - read
         if now_ms - self._tested_ms >= RESOURCE_TEST_INTERVAL_MS:
             self._tested_ms = now_ms
-            self._shortage = _disk_problem(self._paths.teller) or _pid_problem()
+            self._shortage = (
+                _disk_problem(self._paths.teller, is_silent=is_silent) or _pid_problem()
+            )
         is_lost = now_ms - self._actuator_ms >= ACTUATOR_SILENCE_MS and not is_silent
         self.observed = Observed(
             fault=self._shortage or (NO_ACTUATOR if is_lost else ""),
             restart_loop=self._restart_loop(),
             failing=self._failing(unread),
-            is_engine_absent=is_silent and not is_locked(self._paths.engine),
+            is_engine_absent=is_silent and not lock_holder_pid(self._paths.engine),
         )
 
     def _restart_loop(self) -> str:
@@ -161,9 +165,12 @@ def _is_running(pid: int) -> bool:
     return not status.rpartition(b") ")[2].startswith((b"Z", b"X"))
 
 
-def _disk_problem(folder: Path) -> str:
-    """Try to create a file, because a file system that has failed may still be mounted as writable."""
+def _disk_problem(folder: Path, *, is_silent: bool) -> str:
+    """Return why the data cannot be written. A full disk is left to the engine, unless that is silent."""
     try:
+        if is_silent and free_bytes(folder) < MIN_FREE_BYTES:
+            return f"the disk of {folder.parent} is full"
+        # A file system that has failed may still be mounted as writable.
         tempfile.TemporaryFile(dir=folder).close()
     except OSError as error:
         if error.errno in (errno.EROFS, errno.EIO):

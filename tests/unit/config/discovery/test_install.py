@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from engine.cli import install_systemd
 from engine.cli.install_systemd import _unit_environment, unit_text
+from engine.cli.installed_units import installed_units
 from engine.cli.instance_config import PendingSettings, pending_settings
 from engine.cli.own_container import host_view_of, own_container_id
 from engine.cli.unit_paths import engine_unit_path
@@ -46,6 +48,35 @@ def test_a_unit_runs_the_engine_and_kills_no_other_process() -> None:
     assert "KillMode=process\n" in text
     assert "WantedBy=multi-user.target\n" in text
     assert "WantedBy=default.target\n" in unit_text(("/bin/true",), "", {})
+
+
+def test_an_upgrade_gives_the_notifier_a_unit_with_the_engines_variables(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    paths = DataPaths(tmp_path / "data").make()
+    engine = tmp_path / "incident-commander.service"
+    start = f"ExecStart=/bin/python /code/main.py {{}} --run-dir {paths.root}"
+    old = "[Unit]\n[Service]\n{}\nEnvironment=PATH=/opt\nOOMScoreAdjust=-500\nMemoryMax=1G\n"
+    engine.write_text(old.format(start.format("engine") + " --elsewhere actuator --isolate"))
+    engine.with_stem(f"{engine.stem}-actuator").write_text(old.format(start.format("actuator")))
+    Path(f"{engine}.d").mkdir()
+    Path(f"{engine}.d/own.conf").write_text("[Service]\nEnvironment=NTFY_TOKEN=tk_1\nNice=3\n")
+    monkeypatch.setattr(install_systemd, "_run", lambda *_, **__: paths.stream_address.touch())
+    units = installed_units(paths, tmp_path)
+    assert units is not None
+
+    for _ in range(2):
+        install_systemd.restart_units(units, paths)
+
+    text, notifier = engine.read_text(), units.notifier.read_text()
+    assert text.count(f"Wants={units.notifier.name}\n") == text.count(" --external notifier") == 1
+    assert "OOMScoreAdjust" not in text + units.actuator.read_text() + notifier
+    assert f"/code/main.py serve notifier --data-dir {paths.root}\n" in notifier
+    assert "Environment=PATH=/opt\n" in notifier
+    assert "MemoryMax" not in notifier
+    (copy,) = Path(f"{units.notifier}.d").iterdir()
+    assert copy.read_text() == "[Service]\nEnvironment=NTFY_TOKEN=tk_1\n"
+    assert copy.stat().st_mode & 0o077 == 0
 
 
 def test_a_unit_gets_tool_endpoints_but_no_passwords(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import os
+import subprocess
 import sys
 import threading
 from pathlib import Path
@@ -14,6 +15,7 @@ from engine.core.io import append_file
 from engine.core.io.append_file import AppendFile
 from engine.core.io.reserved_space import reserve_space, spare_of
 from engine.core.process.daemon_thread import run_in_daemon_thread, start_thread_pool
+from engine.core.process.fork_server import CODE_ROOT
 from engine.core.process.supervisor import Child, Supervisor, end
 from tests.until import until
 
@@ -79,3 +81,31 @@ async def test_the_notifier_starts_without_a_log_and_outlives_only_a_failure(
         is_running = child.process.returncode is None
         await end(child.process)
         assert is_running == has_failed
+
+
+HANGING_COMPONENT = """
+import asyncio, time
+from engine.cli.component import run_component
+from engine.core.process import stall_watchdog
+stall_watchdog.STALL_TIMEOUT_S = 1
+async def hang():
+    time.sleep(2)
+    print("replayed", flush=True)
+    await asyncio.sleep(0.5)
+    time.sleep(600)
+run_component(hang())
+"""
+
+
+def test_a_component_that_hangs_exits_but_not_during_a_slow_start() -> None:
+    done = subprocess.run(
+        [sys.executable, "-c", HANGING_COMPONENT],
+        cwd=CODE_ROOT,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert (done.returncode, done.stdout) == (1, "replayed\n")
+    assert "in hang" in done.stderr

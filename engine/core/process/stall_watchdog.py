@@ -1,0 +1,23 @@
+"""Ends a process whose event loop hangs, so that its supervisor, systemd or ECS replaces it."""
+
+import asyncio
+import faulthandler
+from contextlib import suppress
+
+STALL_TIMEOUT_S = 300.0
+
+
+async def exit_if_stalled(*, spares_start: bool = False) -> None:
+    """Print the stacks and exit if the loop is blocked for ``STALL_TIMEOUT_S``. Run until cancelled.
+
+    With ``spares_start``, the process may first block for any time, as it does to replay a ledger.
+    """
+    if spares_start:
+        await asyncio.sleep(STALL_TIMEOUT_S / 10)
+    try:
+        while True:
+            with suppress(RuntimeError):  # The timer is a thread, which needs a free PID.
+                faulthandler.dump_traceback_later(STALL_TIMEOUT_S, exit=True, file=2)
+            await asyncio.sleep(STALL_TIMEOUT_S / 10)
+    finally:
+        faulthandler.cancel_dump_traceback_later()
