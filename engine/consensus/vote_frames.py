@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.consensus.effects import AnyRecord
+from engine.consensus.effects import AnyRecord, StableCheckpointRecord
 from engine.core.codec import encode
 
 MAGIC = b"incident-commander votes 1\n"
@@ -37,6 +37,15 @@ def encode_record_group(records: Sequence[AnyRecord]) -> bytes:
     return len(group).to_bytes(4, "big") + zlib.crc32(group).to_bytes(4, "big") + group
 
 
+def encode_replacing_group(records: Sequence[AnyRecord]) -> bytes:
+    """Encode a compacted log as one group that takes the place of all earlier ones.
+
+    A copy of its stable checkpoint marks it. In any other group, that record is alone.
+    """
+    marker = next(it for it in records if isinstance(it, StableCheckpointRecord))
+    return encode_record_group((marker, *records))
+
+
 def parse_vote_log(data: bytes) -> tuple[tuple[AnyRecord, ...], int]:
     """Parse the contents of a vote log file. Return its records and the length of the intact part.
 
@@ -58,6 +67,10 @@ def parse_vote_log(data: bytes) -> tuple[tuple[AnyRecord, ...], int]:
             if end == len(data):
                 break
             raise VoteGroupCorrupt(position)
-        records.extend(_decoder.decode(group))
+        decoded = _decoder.decode(group)
+        if len(decoded) > 1 and isinstance(decoded[0], StableCheckpointRecord):
+            records = list(decoded[1:])
+        else:
+            records.extend(decoded)
         position = end
     return tuple(records), position

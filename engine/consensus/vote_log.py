@@ -12,16 +12,18 @@ from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
 
-from engine.consensus.effects import AnyRecord
+from engine.consensus.effects import AnyRecord, StableCheckpointRecord
 from engine.consensus.vote_frames import (
     MAGIC,
     VoteGroupCorrupt,
     encode_record_group,
+    encode_replacing_group,
     parse_vote_log,
 )
 from engine.core.installation import COMMAND
 from engine.core.io.append_file import AppendFile
-from engine.core.io.files import PRIVATE, replace_file
+from engine.core.io.files import MIN_FREE_BYTES, PRIVATE, replace_file
+from engine.core.process.disk_space import free_bytes
 
 
 class VotesDamaged(ValueError):
@@ -98,7 +100,14 @@ class VoteLog:
         self._file.append(encode_record_group(records))
 
     def replace(self, records: Sequence[AnyRecord]) -> None:
-        """Atomically replace the contents of the log with ``records``."""
+        """Atomically replace the contents of the log with ``records``.
+
+        A full disk has no room for a new file, so the log then grows into its reserved space.
+        """
+        has_checkpoint = any(isinstance(it, StableCheckpointRecord) for it in records)
+        if has_checkpoint and free_bytes(self.folder) < MIN_FREE_BYTES:
+            self._file.append(encode_replacing_group(records))
+            return
         self._file.replace(chain((MAGIC,), (encode_record_group((record,)) for record in records)))
 
     def close(self) -> None:

@@ -9,7 +9,6 @@ from engine.consensus.commit_certificate import InvalidProof, check_entry
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.ledger.archives import open_ledger_readonly
-from engine.consensus.ledger.follower import LedgerFault
 from engine.consensus.ledger.gaps import all_entries
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -50,12 +49,12 @@ def move_aside_if_damaged(path: Path) -> None:
             move_aside(path)
 
 
-def moved_ledger_fault(path: Path, now_s: float) -> LedgerFault | None:
-    """Return what a person must know if the engine's ledger was moved aside a short time ago."""
+def moved_ledger_fault(path: Path, now_s: float) -> tuple[str, str] | None:
+    """Return the problem and its remedy if the engine's ledger was moved aside a short time ago."""
     aside = path.with_suffix(DAMAGED_SUFFIX)
     with suppress(OSError):
         if abs(now_s - aside.stat().st_ctime) < MOVED_ALARM_S:
-            return LedgerFault(
+            return (
                 "the engine's ledger was damaged, and is fetched from the agents again",
                 f"check the disk. Keep {aside} until {COMMAND} admin verify accepts the new ledger, "
                 "because the agents may lack old entries",

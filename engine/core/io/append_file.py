@@ -6,7 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from engine.core.io.files import PRIVATE, fsync_directory, replace_file
-from engine.core.io.reserved_space import LOG_RESERVE_BYTES, reserve_space, spare_of
+from engine.core.io.reserved_space import LOG_RESERVE_BYTES, reserve_space
 
 
 class AppendFile:
@@ -52,28 +52,19 @@ class AppendFile:
         self._end += len(record)
 
     def replace(self, content: Iterable[bytes]) -> None:
-        """Replace the whole file. If it has a spare file, that needs no free disk space.
+        """Replace the whole file. If it has reserved space, so does the new file.
 
         Raises:
             OSError: the file has either its old or its new content.
         """
         self._may_be_replaced = True
-        if not (spare := spare_of(self._path)).exists():
-            replace_file(self._path, content, mode=PRIVATE, durable=True)
-            self._reopen()
-            return
-        self._replace_with(spare, b"".join(content))
+        has_reserve = (
+            os.fstat(self._descriptor).st_blocks * 512 - self._end > LOG_RESERVE_BYTES // 8
+        )
+        replace_file(self._path, content, mode=PRIVATE, durable=True)
         self._reopen()
-        reserve_space(spare, LOG_RESERVE_BYTES)  # The old file's space has just become free.
-
-    def _replace_with(self, spare: Path, data: bytes) -> None:
-        with spare.open("r+b") as file:
-            file.write(data)
-            file.flush()
-            if os.fstat(file.fileno()).st_size > len(data):  # Truncating frees the reserved space.
-                file.truncate()
-            os.fsync(file.fileno())
-        spare.replace(self._path)
+        if has_reserve:
+            reserve_space(self._path, LOG_RESERVE_BYTES)
 
     def _reopen(self) -> None:
         """Reopen the file if ``replace()`` has put a new file at its path, even if that call then failed.

@@ -42,7 +42,7 @@ from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import encode
 from engine.core.interfaces import Bus
-from engine.core.io.reserved_space import LOG_RESERVE_BYTES, WAL_RESERVE_BYTES, spare_of
+from engine.core.io.reserved_space import LOG_RESERVE_BYTES, WAL_RESERVE_BYTES
 from engine.core.io.shared_files import inbox_path, own_exchange
 from engine.core.paths import DataPaths
 from engine.core.process.cpu_wait import waited_ms
@@ -531,8 +531,7 @@ class Agent:
 
 def _reserves(folder: Path) -> dict[Path, int]:
     """Return the files to which an agent writes before it votes, each with the space to reserve."""
-    votes = folder / "votes"
-    logs = dict.fromkeys((votes, spare_of(votes), folder / "spoken"), LOG_RESERVE_BYTES)
+    logs = dict.fromkeys((folder / "votes", folder / "spoken"), LOG_RESERVE_BYTES)
     return {folder / "ledger.sqlite-wal": WAL_RESERVE_BYTES, **logs}
 
 

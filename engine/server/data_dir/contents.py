@@ -69,7 +69,6 @@ KINDS = (
     DataFileKind("agents/*/ledger.archive/**", "an agent's older entries", 512 * MIB, "the agent: 512 files"),
     DataFileKind("agents/*/ledger.snapshot", "a snapshot of the replicated state", 64 * MIB, "overwritten"),
     DataFileKind("agents/*/votes", "an agent's signed votes", 128 * MIB, "each checkpoint"),
-    DataFileKind("agents/*/votes.spare", "space for an agent's votes on a full disk", 128 * MIB, "empty until it is used", False),
     DataFileKind("agents/*/spoken", "an agent's recent submissions", 4 * MIB, "the agent: its newest 512 submissions"),
     DataFileKind("agents/*/inputs/**", "the telemetry that an agent received around incidents", 72 * MIB, "the agent, which deletes its oldest files", False),
     DataFileKind("agents/*/answered", "URLs that an agent has seen healthy", MIB, "2,000 addresses"),

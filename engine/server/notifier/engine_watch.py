@@ -25,6 +25,7 @@ from engine.core.process.exit_record import read_all_exits, read_exits
 from engine.core.process.instance_lock import lock_holder_pid
 from engine.core.process.scheduler import next_tick
 from engine.core.process.socket_file import call_socket
+from engine.host.procfs import read_process_state
 from engine.notify.engine_status import EngineStatusReport, WatchedService
 from engine.notify.self_monitoring import ENGINE_SILENCE_MS, FailingService, Observed
 
@@ -158,11 +159,7 @@ def _assumed_report(paths: DataPaths, now_ms: int) -> EngineStatusReport:
 
 
 def _is_running(pid: int) -> bool:
-    try:
-        status = Path(f"/proc/{pid}/stat").read_bytes()
-    except OSError:
-        return False
-    return not status.rpartition(b") ")[2].startswith((b"Z", b"X"))
+    return read_process_state(pid) not in (None, "Z", "X")
 
 
 def _disk_problem(folder: Path, *, is_silent: bool) -> str:

@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.effects import VoteRecord
+from engine.consensus.effects import StableCheckpointRecord, VoteRecord
+from engine.consensus.messages import StableCheckpoint
 from engine.consensus.vote_log import VoteLog, VotesDamaged
 
 ONE, TWO, THREE = VoteRecord(b"one"), VoteRecord(b"two"), VoteRecord(b"three")
@@ -82,3 +83,25 @@ def test_two_processes_cannot_vote_as_one_agent(path: Path) -> None:
         VoteLog(path)
     first.close()
     VoteLog(path).close()
+
+
+def test_on_a_full_disk_the_log_is_compacted_without_a_new_file(
+    path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stable = StableCheckpointRecord(StableCheckpoint(16, bytes(32), ()))
+    log = VoteLog(path, may_begin=False)
+    log.replace([ONE, stable, TWO])
+    log.close()
+    assert _reopened(path) == (ONE, stable, TWO)
+    before = path.stat()
+    monkeypatch.setattr("engine.consensus.vote_log.free_bytes", lambda _: 0)
+
+    log = VoteLog(path, may_begin=False)
+    log.replace([THREE, stable])
+    log.append([ONE])
+    log.close()
+
+    assert path.stat().st_ino == before.st_ino
+    assert _reopened(path) == (THREE, stable, ONE)
+    path.write_bytes(path.read_bytes()[: before.st_size + 20])
+    assert _reopened(path) == (ONE, stable, TWO)

@@ -1,8 +1,6 @@
 """What a process can still do when the host has no free threads or disk space."""
 
 import asyncio
-import errno
-import os
 import subprocess
 import sys
 import threading
@@ -11,9 +9,8 @@ from pathlib import Path
 import pytest
 
 from engine.core.clock import SystemClock
-from engine.core.io import append_file
 from engine.core.io.append_file import AppendFile
-from engine.core.io.reserved_space import reserve_space, spare_of
+from engine.core.io.reserved_space import reserve_space
 from engine.core.process.daemon_thread import run_in_daemon_thread, start_thread_pool
 from engine.core.process.fork_server import CODE_ROOT
 from engine.core.process.supervisor import Child, Supervisor, end
@@ -43,26 +40,10 @@ def test_reserved_space_is_allocated_but_is_no_content(tmp_path: Path) -> None:
 
     assert path.stat().st_blocks * 512 >= MIB
     assert path.read_bytes() == b"first"
-
-
-def test_a_log_is_compacted_into_its_spare_file_on_a_full_disk(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def no_room(*_: object, **__: object) -> None:
-        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-
-    (path := tmp_path / "votes").write_bytes(b"old")
-    spare_of(path).write_bytes(b"left by an interrupted attempt")
-    monkeypatch.setattr(append_file, "replace_file", no_room)
-    log = AppendFile(path, 3)
-
-    log.replace([b"first"])
-    assert path.read_bytes() == b"first"
-    log.replace([b"new", b" "])
-    log.append(b"vote")
+    log = AppendFile(path, 5)
+    log.replace([b"second"])
     log.close()
-
-    assert path.read_bytes() == b"new vote"
+    assert path.stat().st_blocks * 512 >= MIB
 
 
 async def test_the_notifier_starts_without_a_log_and_outlives_only_a_failure(
