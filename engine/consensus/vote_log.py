@@ -11,6 +11,7 @@ import os
 from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
+from shutil import disk_usage
 
 from engine.consensus.effects import AnyRecord, StableCheckpointRecord
 from engine.consensus.vote_frames import (
@@ -23,7 +24,6 @@ from engine.consensus.vote_frames import (
 from engine.core.installation import COMMAND
 from engine.core.io.append_file import AppendFile
 from engine.core.io.files import MIN_FREE_BYTES, PRIVATE, replace_file
-from engine.core.process.disk_space import free_bytes
 
 
 class VotesDamaged(ValueError):
@@ -105,7 +105,7 @@ class VoteLog:
         A full disk has no room for a new file, so the log then grows into its reserved space.
         """
         has_checkpoint = any(isinstance(it, StableCheckpointRecord) for it in records)
-        if has_checkpoint and free_bytes(self.folder) < MIN_FREE_BYTES:
+        if has_checkpoint and disk_usage(self.folder).free < MIN_FREE_BYTES:
             self._file.append(encode_replacing_group(records))
             return
         self._file.replace(chain((MAGIC,), (encode_record_group((record,)) for record in records)))

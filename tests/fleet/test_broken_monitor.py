@@ -216,13 +216,13 @@ def test_rebuildable_files_are_moved_aside_and_monitoring_goes_on(server: Server
 def test_a_damaged_record_of_actions_is_kept_and_paged(server: Server) -> None:
     server.start()
 
-    server.shell(f"kill -STOP {(actuator := server.host.pid_of(ACTUATOR))}")
+    server.shell(f"systemctl stop {ACTUATOR}")
     server.overwrite("actuator/journal.sqlite")
     content = server.shell(f"sha256sum {DATA}/actuator/journal.sqlite")
-    server.shell(f"kill -9 {actuator}")
+    server.shell(f"systemctl start {ACTUATOR}")
     server.kill_service()
 
-    server.wait_for_page("web")
+    server.wait_for_page("web is failing")
     server.wait_for_page("the actuator keeps restarting", "journal.sqlite")
     assert server.shell(f"sha256sum {DATA}/actuator/journal.sqlite") == content
 

@@ -54,9 +54,9 @@ def moved_ledger_fault(path: Path, now_s: float) -> tuple[str, str] | None:
     aside = path.with_suffix(DAMAGED_SUFFIX)
     with suppress(OSError):
         if abs(now_s - aside.stat().st_ctime) < MOVED_ALARM_S:
-            return (
-                "the engine's ledger was damaged, and is fetched from the agents again",
-                f"check the disk. Keep {aside} until {COMMAND} admin verify accepts the new ledger, "
-                "because the agents may lack old entries",
+            why = "the engine's ledger was damaged, and is fetched from the agents again"
+            return why, (
+                f"check the disk. Keep {aside} until {COMMAND} admin verify accepts the new "
+                "ledger, because the agents may lack old entries"
             )
     return None

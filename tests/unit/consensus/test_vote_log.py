@@ -1,6 +1,7 @@
 """A written vote survives any crash. Corruption raises an error and never silently loses a vote."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -94,7 +95,7 @@ def test_on_a_full_disk_the_log_is_compacted_without_a_new_file(
     log.close()
     assert _reopened(path) == (ONE, stable, TWO)
     before = path.stat()
-    monkeypatch.setattr("engine.consensus.vote_log.free_bytes", lambda _: 0)
+    monkeypatch.setattr("engine.consensus.vote_log.disk_usage", lambda _: SimpleNamespace(free=0))
 
     log = VoteLog(path, may_begin=False)
     log.replace([THREE, stable])
