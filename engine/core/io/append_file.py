@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from engine.core.io.files import PRIVATE, fsync_directory, replace_file
+from engine.core.io.reserved_space import LOG_RESERVE_BYTES, reserve_space
 
 
 class AppendFile:
@@ -51,14 +52,19 @@ class AppendFile:
         self._end += len(record)
 
     def replace(self, content: Iterable[bytes]) -> None:
-        """Replace the whole file.
+        """Replace the whole file. If it has reserved space, so does the new file.
 
         Raises:
             OSError: the file has either its old or its new content.
         """
         self._may_be_replaced = True
+        has_reserve = (
+            os.fstat(self._descriptor).st_blocks * 512 - self._end > LOG_RESERVE_BYTES // 8
+        )
         replace_file(self._path, content, mode=PRIVATE, durable=True)
         self._reopen()
+        if has_reserve:
+            reserve_space(self._path, LOG_RESERVE_BYTES)
 
     def _reopen(self) -> None:
         """Reopen the file if ``replace()`` has put a new file at its path, even if that call then failed.

@@ -22,8 +22,8 @@ CREATE_EXCLUSIVE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY"
 MIN_FREE_BYTES = 32 << 20
 """A disk with less free space counts as full.
 
-Agents then stop voting, because a vote must be on disk before it is sent. The margin lets work in
-progress finish.
+An agent that has used up its reserved space waits for this much, because a vote must be on disk
+before it is sent.
 """
 
 

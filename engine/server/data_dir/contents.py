@@ -95,6 +95,8 @@ KINDS = (
     _log("actuator/actuator.err", "the actuator's log"),
     DataFileKind("teller/journal.sqlite", "sent notifications", 64 * MIB, "the notifier: 2,000 messages"),
     DataFileKind("teller/orders.json", "the notifier's settings", MIB, "overwritten"),
+    DataFileKind("teller/addresses.json", "the channels' last addresses", MIB, "one entry per host name"),
+    DataFileKind("teller/exits-*.json", "a process's last exits", 64 * KIB, "six exits", False),
     DataFileKind("teller/key", "the notifier's private key", KIB, "written once"),
     DataFileKind("teller/links.key", "the signing key for incident page links", KIB, "written once"),
     DataFileKind("web/address.json", "the address of the web interface", 8 * KIB, "overwritten", False),
