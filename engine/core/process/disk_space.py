@@ -1,19 +1,22 @@
-"""Waiting for free disk space, so that a process neither crashes nor acts on data it cannot persist."""
+"""Reserving disk space and waiting for it, so that a process never acts on data it cannot persist."""
 
 import asyncio
 import errno
 import os
 import sqlite3
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 import structlog
 
 from engine.core.installation import COMMAND
 from engine.core.io.files import MIN_FREE_BYTES
+from engine.core.io.reserved_space import reserve_space
 from engine.core.process.scheduler import next_tick
 
 POLL_INTERVAL_S = 1.0
+RESERVE_INTERVAL_S = 60.0
 DISK_FULL_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 """The errors of a write that has no space: disk full, quota exceeded or file too large."""
 
@@ -24,6 +27,16 @@ def free_bytes(folder: Path) -> int:
     """Return the bytes that this user can still write on the file system of the given directory."""
     found = os.statvfs(folder)
     return found.f_bavail * found.f_frsize
+
+
+async def keep_space_reserved(sizes: Mapping[Path, int]) -> None:
+    """Renew the reserve of each file until cancelled, so that a cleanup can be agreed on a full disk."""
+    while True:
+        for path, size in sizes.items():
+            with suppress(OSError):
+                if free_bytes(path.parent) >= MIN_FREE_BYTES + size:
+                    reserve_space(path, size)
+        await next_tick(RESERVE_INTERVAL_S)
 
 
 def _is_full(error: OSError | sqlite3.Error) -> bool:
@@ -80,20 +93,12 @@ class DiskSpaceGuard:
         self._found()
 
     async def write(self, writing: Callable[[], None]) -> None:
-        """Wait for free disk space, then call the given write function.
+        """Call the given write function, and retry while the disk is full.
 
         That function must leave nothing behind if it fails.
 
         Raises:
             OSError, sqlite3.Error: The write failed for a reason other than a full disk.
-        """
-        await self.appears()
-        await self.finish(writing)
-
-    async def finish(self, writing: Callable[[], None]) -> None:
-        """Call the given write function without first checking for free space, and retry while the disk is full.
-
-        This lets work in progress use the last ``MIN_FREE_BYTES`` of the disk.
         """
         while True:
             try:
