@@ -532,7 +532,7 @@ class TrafficCollector(Collector):
         log.attribute(requests, self._sites_of(log.service))
         readings: Mapping[str, Reading] = log.monitor.add(now_ms, requests, weight)
         self._count_failures(log, requests)
-        self._watched.add(now_ms, requests)
+        self._watched.add(now_ms, requests, (log.service, log.command))
         self._note_pages(log, requests, now_ms)
         for upstream, it in readings.items():
             counts = (it.requests, it.failed, it.slow, sum(it.durations_ms), it.internal_errors)
@@ -627,6 +627,8 @@ class TrafficCollector(Collector):
             if it := saturation_finding(
                 surges, site or context.site, context, server, trusted, block
             ):
+                if it.client_block is not None:
+                    self._watched.note_flood(it.client_block.address, (log.service, log.command))
                 yield it
 
     def _recent_block(self, proxy: str, now_ms: int, address: str) -> ClientBlock | str:

@@ -1,9 +1,9 @@
 """Notices that somebody else stops a service's containers while an undo replaces them."""
 
-import time
 from collections import Counter
 from collections.abc import Iterable, Mapping
 
+from engine.host import clock
 from engine.integrations.docker.state import DockerContainer
 from engine.platforms import tools
 
@@ -17,7 +17,7 @@ class StopWatch:
     """Compares Docker's events since its creation with the undo's own stops."""
 
     def __init__(self) -> None:
-        self._since_s = time.time()
+        self._since_s = clock.time_s()
         self._timeouts_s: dict[str, int] = {}
 
     def note_own(self, container: DockerContainer) -> None:
@@ -27,7 +27,7 @@ class StopWatch:
 
     async def has_other_stop(self, ids: Iterable[str]) -> bool:
         """Check whether somebody else has stopped or killed one of the containers."""
-        span = (f"--since={self._since_s:.3f}", f"--until={time.time():.3f}")
+        span = (f"--since={self._since_s:.3f}", f"--until={clock.time_s():.3f}")
         filters = (f"--filter=container={each}" for each in sorted(ids))
         argv = ("docker", "events", *span, *filters, f"--format={_FORMAT}")
         return shows_other_stop((await tools.run(argv, EVENTS_TIMEOUT_S)).output, self._timeouts_s)

@@ -185,7 +185,7 @@ def _alias_setting(name: str, alias: Json, version: Json, *, needs_approval: boo
         is_restorable=True,
         # The new version may have migrated the data in a mounted file system.
         needs_approval=needs_approval or bool(version.get("FileSystemConfigs")),
-        sensitive=json.dumps(_access(version) | _file_systems(version)),
+        sensitive=json.dumps({**_access(version), **_file_systems(version)}),
         trail=TrailQuery(("UpdateAlias20150331",), name),
     )
 

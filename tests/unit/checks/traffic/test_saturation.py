@@ -82,6 +82,19 @@ def test_a_peer_whose_user_agents_are_not_logged_may_be_a_load_balancer():
     assert (found.object.name, found.client_block) == (FLOODER, None)
 
 
+def test_only_the_flooded_log_can_show_that_a_flood_has_ended():
+    site = Site()
+    site.run(60)
+    site.run(15, 499, one_client())
+    before = site.collector.count_client(FLOODER).readings
+    site.run(1)
+    assert site.collector.count_client(FLOODER).readings == before + 1
+    site.stream = AccessLogStream("other", "docker logs other")
+    site.collector.follow_streams([site.stream])
+    site.run(1)
+    assert site.collector.count_client(FLOODER).readings == before + 1
+
+
 def test_a_crawler_that_makes_visitors_give_up_is_named_and_can_be_blocked():
     found = flooded(one_client())
     assert (found.object.kind, found.object.name) == ("client", FLOODER)
