@@ -34,7 +34,7 @@ CLIENTS = {
 """The service managers' clients, besides those that the contract lists."""
 CHANGING_MODULE = re.compile(
     r"engine\.(remediation\.(actions|restore|actuator\.\w+_executor|resources\.(parameter_handles|reader))"
-    r"|integrations\.docker\.(dependents|releases|swap|writable_layer)"
+    r"|integrations\.docker\.(dependents|releases|stops|swap|writable_layer)"
     r"|integrations\.\w+\.(change|drain|api|recreate|leftovers|(changes\.)?restorer))\b"
 )
 CHANGING_CALL = re.compile(

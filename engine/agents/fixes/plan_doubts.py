@@ -72,7 +72,7 @@ def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> 
     if is_down(service, window, now_ms):
         return None
     if (problem := start_problem(service, window, now_ms)) and problem.is_certain:
-        step = f"do not restart {service} until that is fixed, because it could not start again"
+        step = f"do not restart {service}, which could not start again: {problem.why}"
         return RestartDoubt(MAY_NOT_START, problem.why, step, is_futile=True)
     if awaits_route(window, service, now_ms):
         step = f"check the log and the health check of {service}"

@@ -20,7 +20,8 @@ from engine.integrations.docker.state import (
     sharing_network,
     unix_ms,
 )
-from engine.integrations.docker.stops import StopWatch, stopped_meanwhile
+from engine.integrations.docker.stops import stopped_meanwhile
+from engine.integrations.docker.swap import StopWatch
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.observed_state import StateUnavailableError

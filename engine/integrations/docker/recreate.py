@@ -51,8 +51,14 @@ from engine.integrations.docker.state import (
     matching_container_ids,
     sharing_network,
 )
-from engine.integrations.docker.stops import StopWatch, stopped_meanwhile
-from engine.integrations.docker.swap import Successor, SwapResult, deployed_meanwhile, swap
+from engine.integrations.docker.stops import stopped_meanwhile
+from engine.integrations.docker.swap import (
+    StopWatch,
+    Successor,
+    SwapResult,
+    deployed_meanwhile,
+    swap,
+)
 from engine.integrations.docker.writable_layer import (
     COPY_TIMEOUT_S,
     TEMPORARY_LABELS,

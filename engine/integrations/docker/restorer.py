@@ -31,7 +31,7 @@ from engine.integrations.docker.recreate import (
 from engine.integrations.docker.source_lines import project_files, reminder
 from engine.integrations.docker.spec import ContainerSpec, name_of
 from engine.integrations.docker.state import ID_DIGITS
-from engine.integrations.docker.stops import StopWatch
+from engine.integrations.docker.swap import StopWatch
 from engine.integrations.docker.validators import validation_command
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext

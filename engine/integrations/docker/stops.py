@@ -1,36 +1,9 @@
-"""Notices that somebody else stops a service's containers while an undo replaces them."""
+"""Finds in Docker's events that somebody else has stopped a container during an undo. No I/O."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
-from engine.host import clock
-from engine.integrations.docker.state import DockerContainer
-from engine.platforms import tools
-
-EVENTS_TIMEOUT_S = 10.0
-DEFAULT_STOP_TIMEOUT_S = 10
-_FORMAT = '{{.ID}} {{.Action}} {{.TimeNano}} {{index .Actor.Attributes "signal"}}'
 _SIGKILL = "9"
-
-
-class StopWatch:
-    """Compares Docker's events since its creation with the undo's own stops."""
-
-    def __init__(self) -> None:
-        self._since_s = clock.time_s()
-        self._timeouts_s: dict[str, int] = {}
-
-    def note_own(self, container: DockerContainer) -> None:
-        """Take note that the undo is about to stop ``container``."""
-        timeout_s = container.config.stop_timeout
-        self._timeouts_s[container.id] = DEFAULT_STOP_TIMEOUT_S if timeout_s is None else timeout_s
-
-    async def has_other_stop(self, ids: Iterable[str]) -> bool:
-        """Check whether somebody else has stopped or killed one of the containers."""
-        span = (f"--since={self._since_s:.3f}", f"--until={clock.time_s():.3f}")
-        filters = (f"--filter=container={each}" for each in sorted(ids))
-        argv = ("docker", "events", *span, *filters, f"--format={_FORMAT}")
-        return shows_other_stop((await tools.run(argv, EVENTS_TIMEOUT_S)).output, self._timeouts_s)
 
 
 def shows_other_stop(events: str, own_timeouts_s: Mapping[str, int]) -> bool:

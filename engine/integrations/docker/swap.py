@@ -6,11 +6,13 @@ The process outlives the actuator, so that a crash leaves no replica stopped or 
 import asyncio
 import os
 import tempfile
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import NamedTuple
 
+from engine.host import clock
 from engine.integrations.docker.images import copy_name
 from engine.integrations.docker.state import ID_DIGITS, PROJECT, REPLACED_SUFFIX, DockerContainer
+from engine.integrations.docker.stops import shows_other_stop
 from engine.integrations.docker.writable_layer import COPY_TIMEOUT_S
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
@@ -59,6 +61,30 @@ An unsaved container keeps its name until it is committed. Compose removes a sur
 it recreates the other one, and a running container would release the name too late.
 """
 _NOT_REMOVED, _NOT_SAVED, _DEPLOYED, _LOST = 3, 4, 5, 6
+
+EVENTS_TIMEOUT_S = 10.0
+DEFAULT_STOP_TIMEOUT_S = 10
+_EVENT_FORMAT = '{{.ID}} {{.Action}} {{.TimeNano}} {{index .Actor.Attributes "signal"}}'
+
+
+class StopWatch:
+    """Compares Docker's events since its creation with the undo's own stops."""
+
+    def __init__(self) -> None:
+        self._since_s = clock.time_s()
+        self._timeouts_s: dict[str, int] = {}
+
+    def note_own(self, container: DockerContainer) -> None:
+        """Take note that the undo is about to stop ``container``."""
+        timeout_s = container.config.stop_timeout
+        self._timeouts_s[container.id] = DEFAULT_STOP_TIMEOUT_S if timeout_s is None else timeout_s
+
+    async def has_other_stop(self, ids: Iterable[str]) -> bool:
+        """Check whether somebody else has stopped or killed one of the containers."""
+        span = (f"--since={self._since_s:.3f}", f"--until={clock.time_s():.3f}")
+        filters = (f"--filter=container={each}" for each in sorted(ids))
+        argv = ("docker", "events", *span, *filters, f"--format={_EVENT_FORMAT}")
+        return shows_other_stop((await tools.run(argv, EVENTS_TIMEOUT_S)).output, self._timeouts_s)
 
 
 class Successor(NamedTuple):
