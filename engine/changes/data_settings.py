@@ -58,7 +58,7 @@ _NAMES_PLACE = _words(
 )
 _TUNES = _words(
     r"size|timeout|max\w*|min|minimum|limit|pool|retry|retries|interval|ttl|delay|level|worker|thread"
-    r"|concurrency|memory|cpu|buffer|lifetime|debug"
+    r"|concurrency|memory|cpu|buffer|lifetime|debug|connections"
 )
 _HOLDS_NO_DATA = re.compile(
     r"health|probe|(?<![a-z])(?:log(?:s|ging|file|config)?|listen|bind|port_bindings|exposed_ports|labels"
@@ -187,12 +187,22 @@ def _may_select_data(setting: _Setting, other_values: set[str] | None) -> bool:
             continue
         if _LOCATION.search(word):
             return True
-        if _TUNES.search(before):
+        if _is_tuning(before):
             continue
-        is_about_data = any(
-            _ABOUT_DATA.search(text) or _NAMES_PLACE.search(text)
-            for text in (label, setting.section, word if word.startswith("--") else "")
-        )
+        option = word if word.startswith("--") else ""
+        is_about_data = any(map(_suggests_store, (label, setting.section, option)))
         if is_about_data or not (_PLAIN.fullmatch(word) or _SELECTS_BEHAVIOUR.search(label)):
             return True
     return False
+
+
+def _is_tuning(name: str) -> bool:
+    """Check for a name such as ``db_pool_size``. In ``worker_db``, the last word decides."""
+    last_word = re.split(r"[_.-]", name)[-1]
+    if _TUNES.search(last_word):
+        return True
+    return bool(_TUNES.search(name)) and last_word != "port" and not _suggests_store(last_word)
+
+
+def _suggests_store(name: str) -> bool:
+    return bool(_ABOUT_DATA.search(name) or _NAMES_PLACE.search(name))

@@ -41,6 +41,8 @@ def risks(name, saved, current):
         (".env", "ABLAGE=/mnt/a", "ABLAGE=/mnt/b"),
         (".env", "LEADS=leads_v1", "LEADS=leads_v2"),
         (".env", "LOG_DB=a", "LOG_DB=b"),
+        (".env", "WORKER_DB=1", "WORKER_DB=2"),
+        (".env", "POOL_PORT=6432", "POOL_PORT=6433"),
         (".env", "", "export SEARCH=http://10.0.0.7:9200"),
         ("crm.yml", "database:\n  name: crm", "database:\n  name: leads"),
         ("crm.yml", "database:\n  port: 5432", "database:\n  port: 5433"),
@@ -68,6 +70,8 @@ def test_an_edit_that_may_move_the_data_is_undone_only_with_approval(name, saved
     [
         (".env", "DB_HOST=a\nPER_PAGE=25", "DB_HOST=a\nPER_PAGE=many"),
         (".env", "DB_POOL_SIZE=10", "DB_POOL_SIZE=1"),
+        ("my.cnf", "[mysqld]\nmax_connections = 90", "[mysqld]\nmax_connections = 9"),
+        (".env", "DB_TIMEOUT_MS=900", "DB_TIMEOUT_MS=9"),
         (".env", "CURRENCY=EUR", "CURRENCY=XXX"),
         (".env", "PORT=8000", "PORT=800"),
         (".env", "TIMEOUT=30s", "TIMEOUT=3O"),
