@@ -344,7 +344,7 @@ _RULES = (
     )),
     # PHP prints the arguments of each frame, and does not escape their quotes.
     Rule(_LOG, "#|php", r"(?:#\d+ (?:\S{1,300}\(\d+\)|\[internal function\]):|PHP +\d+\.) (?!require|include)[^\s(]{1,300}\("
-        r"(?P<x>(?:(?! #\d+ ).)*)", _php_arguments),
+        r"(?P<x>(?:(?!(?: |\\n)#\d+ ).)*)", _php_arguments),
     *_TOKENS,
     # An image's id is no secret. Its short form, which Docker accepts, does not look like a key.
     Rule(_SETTING, "sha256:|image", r"(?i)(?:@sha256:|image.{0,80}?sha256:|image(?: ?id)?\W{1,4})[0-9a-f]{12}(?P<x>[0-9a-f]{52})\b", ""),
@@ -398,7 +398,7 @@ _RULES = (
         r"""(?:.++|\n(?! *+(?:at |File "|from \S+:\d|#\d+ |\S+:\d+:in )))*+)""", _sql_literals),
     # Personal data. The second form of a card's number has a wrong checksum, as after a typo.
     Rule(_TELEMETRY, "@|%40", r"(?<![\w.+-])(?P<x>[\w.+-]{1,64}(?:@|%40)(?:[A-Za-z0-9-]{1,63}\.)+"
-        r"(?!(?:service|socket|timer|slice|target|mount|device)\b)[A-Za-z]{2,24})\b", "<mail>"),
+        r"(?!(?:service|socket|timer|slice|target|mount|device|png|jpg|svg|webp)\b)[A-Za-z]{2,24})\b", "<mail>"),
     Rule(_TELEMETRY, "", r"(?P<x>[A-Z](?<!\w.)[A-Z]\d{2}(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,3})?)\b", _if(_is_iban, "<account>")),
     Rule(_TELEMETRY, "", r"(?P<x>[2-6](?<![\w.-].)(?:[ -]?\d){12,18})(?![\w-]|\.\d)", _if(_is_card, "<card>")),
     Rule(_SETTING, "", r"(?<![\w.-])(?P<x>[3-6]\d{3}(?P<gap>[ -]?)\d{4}(?P=gap)\d{4}(?P=gap)\d{3,4})(?![\w-])", "<card>"),

@@ -123,6 +123,7 @@ failed to send mail: dial tcp: lookup smtp: no such host
 failed to read body: unexpected EOF
 cannot open /etc/passwd: Permission denied
 #3 /var/www/index.php(17): require('/var/www/wp-blo...')
+#1 /var/www/a.php(2): run()\n#2 /var/www/b.php(3): require('...')\n#3 {main}
 #4 /var/www/app.php(9): App->run(Object(Request), Array, 3)
 pull failed for shop:1.2@sha256:abc
 upstream http://sessions:8080/: 502 Bad Gateway
