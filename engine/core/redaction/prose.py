@@ -7,7 +7,7 @@ stays, with its values masked. Any other clause is an application's own text, wh
 import re
 from collections.abc import Callable
 from functools import cache, lru_cache
-from importlib.resources import files
+from pathlib import Path
 
 from engine.core.redaction.rules import VALUE
 
@@ -87,7 +87,7 @@ def edit_quotations(text: str, edit: Callable[[str], str]) -> str:
 
 @cache
 def _vocabulary() -> frozenset[str]:
-    lines = (files(__package__) / "error_words.txt").read_text(encoding="utf-8").splitlines()
+    lines = Path(__file__).with_name("error_words.txt").read_text(encoding="utf-8").splitlines()
     return frozenset(word for line in lines if line[0] != "#" for word in line.split())
 
 

@@ -31,6 +31,7 @@ from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.codec import encode
+from engine.core.redaction import redact_configuration
 from engine.core.types import (
     AuthorId,
     ChangeInitiator,
@@ -50,7 +51,6 @@ from engine.server.changes.change_intake import ChangeIntake
 from engine.server.delivery.change_delivery import ChangeSender
 from engine.server.delivery.change_socket import follow_changes, serve_change_socket
 from engine.server.nodes.reports import NodeTelemetryReport, encode_observations, unpack_report
-from engine.telemetry.log_redaction import redact_configuration
 from engine.telemetry.samples import ChangesObservation, Observation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness, charter_with
