@@ -42,9 +42,9 @@ _TOKEN = re.compile(
 _CLAUSE_END = re.compile(r"[:;.!?|\]](?:\s|$)|\s[-(\[]|[(\[]$|\)")
 _NAMES_OBJECT = re.compile(
     r"(?i)(?:\b(?:table|column|relation|constraint|schema|database|db|function|method|class|module|attribute|property"
-    r"|variable|constant|directive|(?:keyword|positional) argument|bean|placeholder|upstream|host)s?(?: named?)?"
+    r"|variable|constant|directive|(?:keyword|positional) argument|bean|middleware|placeholder|upstream|host)s?(?: named?)?"
     r"|import(?: name)?|such file --|ENOTFOUND|EAI_AGAIN|lookup|resolve|server (?:at|on)|connect(?:ing|ion)? to|\(reading|invoke"
-    r"|NameError: name|ReferenceError:|UnknownHostException:|Invalid filter|FATAL: +role|find package"
+    r"|NameError: name|ReferenceError:|UnknownHostException:|Invalid (?:filter|command)|constraint failed|import name \S+ from|FATAL: +role|find package"
     r"|(?-i:password authentication failed for user|Access denied for user|@))[:= (]*$"
 )
 """The words before the name of something in a program, a database or a network."""
@@ -52,7 +52,7 @@ _AFTER_OBJECT = re.compile(
     r" (?:object|and '|directive|is defined|is not (?:a function|a constructor|iterable))|: (?:command )?not found"
 )
 _CODE_NAME = re.compile(
-    r"(?i)(?:parameter|argument|option|setting|index|extension|library|template|image|unit|queue|role|type)[:= ]*$"
+    r"(?i)(?:parameter|argument|option|setting|index|extension|library|template|image|unit|queue|role|type|(?<!for )key|task)[:= ]*$"
 )
 """The words before something that is a name only if it is spelt like one in a program."""
 _NAME = re.compile(r"(?!.*://)[A-Za-z_$@][\w$./:\\@%=-]{0,120}(?:\(\))?|[\d.]{7,15}|\W{1,3}")

@@ -33,6 +33,8 @@ NoMethodError (undefined method `price' for nil:NilClass):
 [Fri Jan 01 10:01:16.622 2027] [proxy:error] [pid 14582:tid 14597] (111)Connection refused: AH00957
 2027-01-01 01:08:09.281 UTC [23318] shop@shop ERROR: relation "slots" does not exist
 shop.orders.models.DoesNotExist: matching query does not exist
+sqlite3.IntegrityError: UNIQUE constraint failed: users.email
+ImportError: cannot import name 'slugify' from 'shop.utils'
 at com.shop.Cart.total(Cart.java:41)
 """.strip().splitlines()
 
