@@ -58,44 +58,47 @@ _ROUTING = re.compile(
     r"(?i)\s*(?:\w+_pass|proxy\w*|rewrite\w*|redirect\w*|return|reverse_proxy|sethandler|error_page)\b"
 )
 """A proxy's directive, whose URL has a route of the site."""
+_ROUTE_KEY = re.compile(r"[a-z]\d+[a-z]|\d{4}|\?[^$]*$")
+_SURE_HOST = re.compile(r"^$|^localhost$|\.[a-z]+$|:\d+$|^[\d.]+$")
+_WITHOUT_SCHEME = re.compile(r"""["']?(?:[a-z\d-]+\.)+[a-z]{2,}(?::\d+)?(/[^\s:@"']+)["']?""")
 
 
 def mask_urls(text: str, hide: Hider = lambda _: MASK, *, is_variable: bool = False) -> str:
     """Reduce each URL to its scheme, host and port. Outside a variable, a path of known words stays too."""
+    if is_variable and (bare := _WITHOUT_SCHEME.fullmatch(text)):
+        return text.replace(bare[1], _path(bare[1], hide, lambda _: False), 1)
 
-    def reduced(url: re.Match[str]) -> str:
-        scheme, rest = url["scheme"], url["rest"]
-        if _FILE_SCHEME.fullmatch(scheme):
-            path, mark, query = rest.partition("?")
-            return f"{scheme}://{path}{mark}{query and hide(query)}" if "@" not in path else MASK
-        first = _AUTHORITY.match(rest)
-        # A password may contain any character, and a path may contain "@".
-        user, at, rest = ("", "", rest) if first and ":" not in first[0] else rest.rpartition("@")
-        if (host := _AUTHORITY.match(rest)) is None or (first and at):
-            return f"{scheme}://{hide(url['rest'])}"
-        has_host = _HOST_SCHEME.fullmatch(scheme) or re.search(
-            r"^$|^localhost$|\.[a-z]+$|:\d+$|^[\d.]+$", host[0]
-        )
-        path = rest[host.end() :].rstrip(",;)]}\\")
-        route = path.partition("?")[0]
-        is_known = re.fullmatch(r"/?|/\d\d?", path) or (
-            not is_variable and (is_technical(path) or _is_route(text, path))
-        )
-        if not ((is_known and "=" not in path) or path[1:] == MASK):
-            shown = route if route != path and not is_variable and is_technical(route) else ""
-            rest = rest.replace(path, f"{shown}{path[len(shown)]}{hide(path[len(shown) + 1 :])}", 1)
-        login = ":".join(it and hide(it) for it in user.split(":", 1)).replace(
-            f"{MASK}:{MASK}", MASK
-        )
-        return f"{scheme}://{login}{at}{rest if has_host else hide(host[0]) + rest[host.end() :]}"
+    def is_known(path: str) -> bool:
+        is_route = _ROUTING.match(text) and not _ROUTE_KEY.search(path.lower())
+        return not is_variable and bool(is_route or is_technical(path))
 
-    return _URL.sub(reduced, text) if "://" in text else text
+    return _URL.sub(lambda url: _origin(url, hide, is_known), text) if "://" in text else text
 
 
-def _is_route(line: str, path: str) -> bool:
-    return bool(_ROUTING.match(line)) and not re.search(
-        r"[a-z]\d+[a-z]|\d{4}|\?[^$]*$", path.lower()
-    )
+def _origin(url: re.Match[str], hide: Hider, is_known: Callable[[str], bool]) -> str:
+    scheme, rest = url["scheme"], url["rest"]
+    if _FILE_SCHEME.fullmatch(scheme) and "@" not in rest:
+        path, mark, query = rest.partition("?")
+        return f"{scheme}://{path}{mark}{query and hide(query)}"
+    first = _AUTHORITY.match(rest)
+    # A password may contain any character, and a path may contain "@".
+    user, at, rest = ("", "", rest) if first and ":" not in first[0] else rest.rpartition("@")
+    if (host := _AUTHORITY.match(rest)) is None or (first and at):
+        return f"{scheme}://{hide(url['rest'])}"
+    login = ":".join(it and hide(it) for it in user.split(":", 1)).replace(f"{MASK}:{MASK}", MASK)
+    is_host = _HOST_SCHEME.fullmatch(scheme) or _SURE_HOST.search(host[0])
+    path = _path(rest[host.end() :], hide, is_known)
+    return f"{scheme}://{login}{at}{host[0] if is_host else hide(host[0])}{path}"
+
+
+def _path(text: str, hide: Hider, is_known: Callable[[str], bool]) -> str:
+    """Mask what follows a URL's host, except for a database's number and a known route."""
+    path = text.rstrip(",;)]}\\")
+    if re.fullmatch(rf"/?|/\d\d?|.{MASK}", path) or (is_known(path) and "=" not in path):
+        return text
+    route, mark, _ = path.partition("?")
+    start = 1 + (len(route) if mark and is_known(route) else 0)
+    return path[:start] + hide(path[start:]) + text[len(path) :]
 
 
 def mask_unknown(line: str, hide: Hider = lambda _: MASK, name: str = "") -> str:

@@ -274,6 +274,7 @@ def test_private_is_shown_only_as_the_keyword_of_a_mode() -> None:
             "amqp://<secret>@mq/<secret>,amqp://mq2/<secret>",
         ),
         ("jdbc:mysql://db:3306/orchid", "jdbc:mysql://db:3306/<secret>"),
+        ("ntfy.example.test/orchid", "ntfy.example.test/<secret>"),
         ("ntfy://orchid", "ntfy://<secret>"),
         ("redis://cache:6379/0", "redis://cache:6379/0"),
         ("sqlite:////srv/shop/shop.db", "sqlite:////srv/shop/shop.db"),
