@@ -12,6 +12,7 @@ from engine.cli.doctor_ledger import ledger_faults
 from engine.cli.doctor_notify import unusable_secret
 from engine.cli.engine_state import read_state
 from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.cli.installed_units import installed_units
 from engine.cli.node_report import node_findings
 from engine.cli.program import PACKAGE
 from engine.cli.redundancy_report import redundancy_findings
@@ -20,7 +21,8 @@ from engine.config.loader import settings_of
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
-from engine.core.process.instance_lock import is_locked
+from engine.core.process.exit_record import read_all_exits
+from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
 from engine.incidents.postmortem.escaping import plain
@@ -83,6 +85,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     This covers its telemetry sources, services, agents, actuator and notifications.
     """
     state, why = asyncio.run(read_state(EngineLocator(root)))
+    yield from _restart_loops(DataPaths(root))
     if state is None:
         hint = _INSTALLED_HINT if is_installed() else f"{COMMAND} serve engine --data-dir {root}"
         yield DoctorFinding("engine", DoctorStatus.MISSING, f"{root}: {why or 'no response'}", hint)
@@ -108,6 +111,12 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from node_findings(state)
     yield _check_notifications(paths)
     yield from redundancy_findings(state, paths)
+
+
+def _restart_loops(paths: DataPaths) -> Iterator[DoctorFinding]:
+    for process, record in read_all_exits(paths.teller).items():
+        if error := record.loop_error(time.time_ns() // 1_000_000):
+            yield DoctorFinding(process, DoctorStatus.MISSING, f"keeps restarting: {plain(error)}")
 
 
 def site_findings(state: ScreenState) -> Iterator[DoctorFinding]:
@@ -275,9 +284,11 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
             "then run `incident-commander fleet set FILE`, which prints the restart command "
             "(docs/how-to/notifications.md)",
         )
-    state = read_states(paths.processes).get("teller")
-    if state is None or not state.pid or not Path(f"/proc/{state.pid}").exists():
+    if not is_locked(paths.teller):
+        units = installed_units(paths)
         log = f"tail {paths.teller}/teller.err"
+        if units is not None and units.notifier.exists():
+            log = f"journalctl --unit {units.notifier.name}"
         return DoctorFinding(
             "notifications",
             DoctorStatus.MISSING,
@@ -286,7 +297,7 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
         )
     referenced = settings.secret_references("notify") if (settings := settings_of(paths)) else {}
     if orders.tell is not None and (
-        unusable := unusable_secret(orders.tell, state.pid, referenced)
+        unusable := unusable_secret(orders.tell, lock_holder_pid(paths.teller), referenced)
     ):
         return unusable
     return DoctorFinding("notifications", DoctorStatus.OK, f"sent through {', '.join(orders.ways)}")

@@ -15,7 +15,6 @@ import msgspec
 
 from engine._compat.settings import AliasedToml, read_aliased_toml
 from engine.changes.settings import ChangesConfig
-from engine.checks.plugins.findings import RESULT as PLUGIN_RESULT
 from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.expectation import BodyExpectation
@@ -38,7 +37,7 @@ from engine.core.aws.secret_references import SecretReference, parse_references
 from engine.core.codec import Malformed, digest_of, encode
 from engine.core.durations import parse_duration_s
 from engine.core.io.files import replace_file
-from engine.core.io.toml_files import read_toml
+from engine.core.io.toml_files import make_private, read_toml
 from engine.core.paths import DataPaths
 from engine.core.types import Policy, SignalKind
 from engine.host.command_safety import objection_to
@@ -481,6 +480,7 @@ def _parse(path: Path) -> tuple[EngineSettings, Manifest | None, AliasedToml]:
         page = "notifications" if "`$.tell" in str(error) else "operations"
         page = "notifications" if "[secrets]" in str(error) else page
         page = "fixes" if "`$.action" in str(error) else page
+        page = "checks" if "`$.checks" in str(error) else page
         raise Malformed(
             f"{path}: {file.as_written(error)}; see docs/how-to/{page}.md for the format"
         ) from None
@@ -568,11 +568,6 @@ def _action_error(settings: EngineSettings) -> str:
     for action in settings.action:
         if names.count(action.name) > 1:
             return f"action {action.name!r} is listed twice; rename or remove one"
-        if action.finding == PLUGIN_RESULT.id and not action.object and settings.checks.command[1:]:
-            return (
-                f"action {action.name!r}: any plugin would trigger it. Set object to the name of "
-                f"one, such as {settings.checks.command[0].name!r}"
-            )
         for key, argv in action.commands.items():
             if objection := objection_to(argv):
                 return f"action {action.name!r}: {key}: {objection}"
@@ -633,6 +628,7 @@ def prepare(settings_file: Path, paths: DataPaths) -> EngineSettings:
         Malformed: A file is missing or invalid.
     """
     settings, manifest, rules = read_settings(settings_file)
+    make_private(settings_file)
     if not paths.genesis.exists():
         replace_file(paths.manifest, manifest_text(with_bindings(manifest, settings)))
         write_rules(rules, paths.policy)

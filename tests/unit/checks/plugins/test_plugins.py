@@ -2,6 +2,8 @@
 
 import os
 import socket
+import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
@@ -23,10 +25,10 @@ from engine.config.loader import read_settings
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Manifest, Objective
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.redaction import redact_example
 from engine.host.local import HOST
 from engine.host.procfs import read_process_state
 from engine.telemetry.check_results import CheckResults
-from engine.telemetry.log_redaction import redact_example
 from tests.until import until
 
 PLUGINS = Path("/usr/lib/nagios/plugins")
@@ -210,8 +212,9 @@ def test_invalid_settings_are_rejected(tmp_path, keys, error):
     path = tmp_path / "settings.toml"
     service = '[[service]]\nname = "shop"\nhealth = "tcp://127.0.0.1:1"\n'
     path.write_text(f'{service}[[checks.command]]\nname = "own"\n{keys}\n')
-    with pytest.raises(Malformed, match=error):
+    with pytest.raises(Malformed, match=error) as raised:
         read_settings(path)
+    assert "operations.md" not in str(raised.value)
 
 
 def test_a_child_in_another_process_group_does_not_hide_the_result(shared):
@@ -231,3 +234,33 @@ def test_a_warning_after_a_missing_result_must_also_repeat(shared, codes, last):
     runs = [collector.collect(CheckContext(now_ms=1)).findings[0] for _ in range(2)]
     assert [it.check for it in runs] == ["command.unknown", "command.result"]
     assert runs[1].severity is last
+
+
+async def test_a_hung_plugin_and_its_children_end_with_the_process_that_ran_it(shared):
+    script = f"sleep 600 & echo $! >{shared}/new; mv {shared}/new {shared}/pid; wait"
+    code = f"from {__name__} import result_of; result_of('/bin/sh', '-c', {script!r})"
+    with subprocess.Popen([sys.executable, "-c", code]) as inspection:  # noqa: ASYNC220
+        await until((shared / "pid").exists)
+        inspection.kill()
+
+    pid = int((shared / "pid").read_text())
+    await until(lambda: read_process_state(pid) in (None, "Z"))
+
+
+def test_a_data_file_with_an_execute_bit_is_no_code_but_a_script_is(shared):
+    (data := shared / "export.csv").write_text("id,total\n")
+    data.chmod(0o777)
+    assert result_of("/bin/true", data).check == "command.result"
+
+    data.write_text("#!/bin/sh\n")
+    assert "other users can write" in reason_for_no_result("/bin/true", data)
+
+
+@pytest.mark.parametrize(
+    ("start", "reason"), [("#!/bin/sh\r\n", "Windows line ends"), ("#!/no/perl -w\n", "/no/perl")]
+)
+def test_a_script_that_cannot_start_is_not_called_missing(shared, start, reason):
+    (script := shared / "check").write_bytes(start.encode())
+    script.chmod(0o755)
+
+    assert reason in reason_for_no_result(script)
