@@ -119,7 +119,6 @@ class HostDifferences:
         return (
             {it for it in references.configured if it[1] in missing},
             {it for it in references.observed if it[1] in missing},
-            references.proxies & missing,
             [it.name for it in self._ad_hoc if _is_called(it, references)],
         )
 
@@ -235,19 +234,22 @@ def _needed(
     missing: Sequence[RemovedWorkload],
     references: References | None,
 ) -> set[str]:
-    """Return the missing services whose absence is an outage. Without a map, that is every process."""
+    """Return the missing services whose absence is an outage.
+
+    That includes each process without a manager, because nothing tells its crash from a stop.
+    """
     resources = with_discovered_workloads(settings, fleet).resources
     bindings = {str(it.service): resources.get(it.service) for it in missing}
     ended = {name for name, it in bindings.items() if has_no_manager(it)}
     if references is None:
         return ended
-    # A crash or a failed deployment is enough to make a process or a plain container vanish.
+    # A crash or a failed deployment is enough to make a plain container vanish.
     deleted = [
         name
         for name, it in bindings.items()
         if not (isinstance(it, OrchestratorBinding) and it.vanishes_on_crash)
     ]
-    return references.needed(bindings, deleted=deleted, ended=ended)
+    return ended | references.needed(bindings.keys() - ended, deleted=deleted)
 
 
 def _has_port_of(new: AddedWorkload, old: RemovedWorkload, fleet: Manifest, scan: HostScan) -> bool:

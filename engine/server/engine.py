@@ -252,7 +252,6 @@ class Engine:
         self._change_views = ChangeViews(
             paths.engine_ledger, self._changes, self._council, lambda: self._window.changes
         )
-        self._change_api = ChangeApi(paths, self._change_views, clock)
         self._replacements.answer_change = self._change_views.answer
         self._replacements.answer_incident = lambda request, now_ms: control_status(
             request,
@@ -324,6 +323,7 @@ class Engine:
             self._council, lambda: self._shown.services, fleet.diagnose, clock
         )
         self._change_views.comparisons = self._comparer.texts
+        self._change_api = ChangeApi(paths, self._change_views, clock, fleet.diagnose)
         self._queries = EngineQueries(
             *(paths.engine_ledger, self._council, self._projection, self._window, self._screen),
             *(clock, fleet.diagnose, fleet.log),

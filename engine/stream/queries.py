@@ -143,6 +143,8 @@ class InventoryQuery(StreamQuery, frozen=True, tag="inventory"):
     """Asks for ``Diagnostics`` with a service's release, variables, files and packages, without secrets."""
 
     service: str
+    rescans: bool = False
+    """Whether to list nothing, but to record the service's newest changes first."""
 
 
 class SnapshotQuery(StreamQuery, frozen=True, tag="snapshot"):

@@ -19,19 +19,14 @@ class References(NamedTuple):
     observed: frozenset[tuple[str, str]] = frozenset()
     unmonitored: frozenset[Address] = frozenset()
     """The addresses that services use, and that belong to no service."""
-    proxies: frozenset[str] = frozenset()
-    """The services that serve a site."""
 
-    def needed(
-        self, missing: Collection[str], *, deleted: Collection[str], ended: Collection[str] = ()
-    ) -> set[str]:
+    def needed(self, missing: Collection[str], *, deleted: Collection[str]) -> set[str]:
         """Return the ``missing`` services that a remaining service uses, directly or through others.
 
         An observed call does not count for those whose definition a person has ``deleted``.
-        Visitors use a proxy of which nothing is known but that its process has ``ended``.
         """
         calls = self.configured | {it for it in self.observed if it[1] not in deleted}
-        unused = set(missing) - self.proxies.intersection(ended)
+        unused = set(missing)
         while used := {to for caller, to in calls if to in unused and caller not in unused}:
             unused -= used
         return set(missing) - unused
@@ -52,6 +47,4 @@ def references_in(memory: MapMemory, now_ms: int) -> References:
                 configured |= calls
             elif caller not in proxies and now_ms - it.seen_ms < CALLED_WITHIN_MS:
                 observed |= calls
-    return References(
-        frozenset(configured), frozenset(observed), frozenset(unmonitored), frozenset(proxies)
-    )
+    return References(frozenset(configured), frozenset(observed), frozenset(unmonitored))

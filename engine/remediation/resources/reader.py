@@ -80,8 +80,6 @@ class ServiceStateReader:
         self._releases = ReleaseHistory({name: it.changes for name, it in self._known.items()})
         self.dials = ParameterReader(bindings, memory, clock)
         """The reader of user-defined runtime parameters."""
-        self.is_expendable: Callable[[str], bool] = lambda _: False
-        """Returns whether the end of a process without a manager counts as a stop, and not as a crash."""
         self.on_change: Callable[[], object] = lambda: None
         """Called when a poll finds a different status, apart from resource usage."""
         self._newest: dict[str, ServiceStatus] = {}
@@ -283,8 +281,6 @@ class ServiceStateReader:
             self._say(service, str(seen), seen.mend)
             return None
         self._say(service, "")
-        if not seen.alive and self.is_monitored_only(service) and self.is_expendable(service):
-            seen = replace(seen, on_purpose=True)
         self._speaks[service] = seen.speaks
         self._containers[service] = seen.containers or tuple(("", it) for it in seen.processes)
         self._revisions[service] = seen.revision

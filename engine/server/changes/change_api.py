@@ -5,7 +5,7 @@ application has, can neither record nor read. No route starts an action.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import Annotated, TypeVar
@@ -27,8 +27,9 @@ from engine.incidents.change_verification import (
     verify,
 )
 from engine.server.changes.change_views import MAX_AUTHOR_CHARS, ChangeViews
-from engine.stream.changes import ShownChange
+from engine.stream.changes import PENDING, ShownChange
 from engine.stream.issued_tokens import Revocations
+from engine.stream.queries import InventoryQuery, QueryFailed
 from engine.telemetry.adapters.api_request import API_PREFIX, ApiRequest, ApiResponse
 
 VERDICT_PATH, FLAGGER_PATH = f"{API_PREFIX}/verdict", f"{API_PREFIX}/flagger"
@@ -68,25 +69,32 @@ class _HttpError(Exception):
 class ChangeApi:
     """Answers the HTTP requests below ``/v1/changes``."""
 
-    def __init__(self, paths: DataPaths, views: ChangeViews, clock: Clock) -> None:
-        """Accept the access tokens of the instance at ``paths``."""
+    def __init__(
+        self,
+        paths: DataPaths,
+        views: ChangeViews,
+        clock: Clock,
+        ask: Callable[[InventoryQuery], Awaitable[object]],
+    ) -> None:
+        """Accept the access tokens of the instance at ``paths``. ``ask`` reaches a service's machine."""
+        self._ask = ask
         self._paths = paths
         self._views = views
         self._clock = clock
         self._revocations = Revocations(paths.revoked_tokens)
         self._recorded_ms: list[int] = []
 
-    def answer(self, request: ApiRequest) -> ApiResponse:
+    async def answer(self, request: ApiRequest) -> ApiResponse:
         """Check the request's token, and return the response."""
         try:
-            status, body = self._route(request)
+            status, body = await self._route(request)
         except _HttpError as error:
             status, body = error.status, {"message": str(error)}
         except Malformed as error:
             status, body = HTTPStatus.BAD_REQUEST, {"message": str(error)}
         return ApiResponse(status, msgspec.json.encode(body))
 
-    def _route(self, request: ApiRequest) -> tuple[HTTPStatus, object]:
+    async def _route(self, request: ApiRequest) -> tuple[HTTPStatus, object]:
         if request.path not in _METHODS:
             raise _HttpError(HTTPStatus.NOT_FOUND, f"the paths are {', '.join(_METHODS)}")
         if request.method != (method := _METHODS[request.path]):
@@ -104,11 +112,11 @@ class ChangeApi:
                     f"unknown parameter {unknown[0][:40]!r}. The parameters are: {known}"
                 )
             # Argo Rollouts treats any other status as an error of the measurement.
-            return HTTPStatus.OK, self._verify(request.query)
+            return HTTPStatus.OK, await self._verify_current(request.query)
         hook = _decode(request.body, _FlaggerBody)
         metadata = hook.metadata or {}
         self._authorize(token or metadata.get("token", ""), AccessScope.VIEWER)
-        found = self._verify({"service": hook.name, **metadata})
+        found = await self._verify_current({"service": hook.name, **metadata})
         is_healthy = found.verdict == ChangeVerdict.HEALTHY
         # Flagger copies the body into a Kubernetes event, so it is short.
         body = {"service": found.service, "verdict": found.verdict, "message": found.message}
@@ -144,6 +152,19 @@ class ChangeApi:
         change = self._views.announce(body.service, body.kind, body.name, body.description, author)
         self._recorded_ms.append(now_ms)
         return change
+
+    async def _verify_current(self, selectors: Mapping[str, str]) -> Verification:
+        """Return the verdict, but ``healthy`` only after a scan has shown no newer deployment."""
+        found = self._verify(selectors)
+        is_named = "change" in selectors or "version" in selectors
+        if found.verdict != ChangeVerdict.HEALTHY or is_named:
+            return found
+        try:
+            await self._ask(InventoryQuery(found.service, rescans=True))
+        except QueryFailed as error:
+            message = f"A newer deployment cannot be ruled out: {error}."
+            return Verification(service=found.service, verdict=PENDING, message=message)
+        return self._verify(selectors)
 
     def _verify(self, selectors: Mapping[str, str]) -> Verification:
         service, change, version = (

@@ -70,12 +70,6 @@ class MachineMonitor:
             return None
         return announcement_of(memory, {it.service for it in self._checks.report.traffic})
 
-    def _is_unused(self, service: str) -> bool:
-        references = self.references
-        return references is not None and not references.needed(
-            {service}, deleted=(), ended={service}
-        )
-
     def _map_collector(self) -> MapCollector | None:
         found = self._checks.collector(MapCollector.name) if self._checks else None
         return found if isinstance(found, MapCollector) else None
@@ -93,9 +87,6 @@ class MachineMonitor:
         if previous is not None:
             reader.continue_from(previous[2])
         listed = settings_of(self._paths)
-        discovered = {it.name for it in manifest.service if it.found}
-        discovered -= listed.resources.keys() if listed else set()
-        reader.is_expendable = lambda name: name in discovered and self._is_unused(name)
         written = (listed, manifest.objective)
         if written != self._started_with or self._checks is None:
             await self.aclose()

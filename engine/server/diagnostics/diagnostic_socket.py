@@ -107,6 +107,8 @@ class MachineReader:
 
     async def answer(self, query: ActuatorQuery) -> Diagnostics:
         """Return the answer to ``query``, or raise ``QueryFailed``."""
+        if isinstance(query, InventoryQuery) and query.rescans:
+            return await self._evidence.changes.rescan(query.service)
         if isinstance(query, InventoryQuery):  # It reads only memory, so it needs no turn.
             return await self._evidence.changes.inventory(query.service)
         async with self._turn:

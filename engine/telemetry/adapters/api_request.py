@@ -1,6 +1,6 @@
 """Requests to the ingest endpoint that are not telemetry, and their responses. No I/O."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import NamedTuple
 
 API_PREFIX = "/v1/changes"
@@ -26,4 +26,4 @@ class ApiResponse(NamedTuple):
     body: bytes
 
 
-ApiHandler = Callable[[ApiRequest], ApiResponse]
+ApiHandler = Callable[[ApiRequest], Awaitable[ApiResponse]]

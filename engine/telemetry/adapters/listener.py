@@ -230,7 +230,9 @@ class IngestServer:
             self._held_bytes -= len(body)
         authorization = request.headers.get("Authorization", "")
         query = dict(request.query)
-        answer = api(ApiRequest(request.method, request.path, query, authorization, bytes(body)))
+        answer = await api(
+            ApiRequest(request.method, request.path, query, authorization, bytes(body))
+        )
         response = web.Response(body=answer.body, status=answer.status, content_type=JSON)
         if answer.status == web.HTTPUnauthorized.status_code:
             response.headers["WWW-Authenticate"] = "Bearer"

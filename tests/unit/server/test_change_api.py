@@ -14,6 +14,7 @@ from engine.core.net.token import load_or_create_token
 from engine.core.types import ChangeKind, ChangeVerdict, Digest
 from engine.server.changes.change_api import MAX_RECORDS_PER_MINUTE, ChangeApi
 from engine.stream.issued_tokens import IssuedTokens
+from engine.stream.queries import InventoryQuery, QueryFailed
 from engine.telemetry.adapters.api_request import MAX_API_BODY_BYTES
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.listener import serve_ingest
@@ -29,6 +30,8 @@ class Api(ChangeEngine):
     """An engine's change log behind its ingest endpoint, with two access tokens."""
 
     url = ""
+    unseen: tuple[Any, ...] | None = ()
+    """The changes that the next scan finds, or None if it fails."""
 
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
@@ -38,6 +41,13 @@ class Api(ChangeEngine):
             self.issued.issue(Grant(it, it.name.lower())).read_text().strip()
             for it in (AccessScope.VIEWER, AccessScope.OPERATOR)
         )
+
+    async def scan(self, query: InventoryQuery) -> None:
+        assert query.rescans
+        if self.unseen is None:
+            raise QueryFailed("the actuator does not answer")
+        for it in self.unseen:
+            store(self.paths.change_log, it)
 
     async def send(self, path: str, token: str = "", body: object = None) -> tuple[int, Any]:
         headers = {"Authorization": f"Bearer {token}"} if token else {}
@@ -52,7 +62,7 @@ class Api(ChangeEngine):
 @pytest.fixture
 async def api(tmp_path: Path) -> AsyncIterator[Api]:
     found = Api(tmp_path)
-    routes = ChangeApi(found.paths, found.views, found.clock).answer
+    routes = ChangeApi(found.paths, found.views, found.clock, found.scan).answer
     server = serve_ingest(Intake(), INGEST_TOKEN, ListenConfig(), found.clock, api=routes)
     async with server as (_, port):
         found.url = f"http://127.0.0.1:{port}"
@@ -94,6 +104,18 @@ async def test_argo_rollouts_reads_the_verdict_and_flagger_passes_only_if_it_is_
 
     assert await api.verdict() == (verdict or "pending")
     assert status == (200 if verdict is HEALTHY else 412)
+
+
+async def test_the_previous_deployment_does_not_answer_for_one_that_is_not_seen_yet(
+    api: Api,
+) -> None:
+    now_ms = api.clock.unix_ms()
+    store(api.paths.change_log, entry("payments", now_ms - 300_000, HEALTHY))
+    assert await api.verdict() == "healthy"
+    api.unseen = None
+    assert await api.verdict() == "pending"
+    api.unseen = (entry("payments", now_ms - 1_000, None),)
+    assert await api.verdict() == "pending"
 
 
 async def test_an_older_deployment_does_not_answer_for_a_version_or_a_time(api: Api) -> None:

@@ -348,15 +348,10 @@ async def test_the_checks_and_states_of_other_services_outlive_a_change(host, tm
             assert [it.name for it in monitor.status.services] == list(store.services()) == ["web"]
 
 
-@pytest.mark.parametrize("is_routed", [False, True])
-async def test_the_end_of_a_discovered_process_is_a_crash_only_if_it_is_used(
-    host, tmp_path, monkeypatch, is_routed
-):
+async def test_the_end_of_a_discovered_process_is_a_crash_although_nothing_uses_it(host, tmp_path):
     host.configure(f"[checks]\nhost = false\n{WEB}{DB}")
     host.start("chat", **CHAT)
     await host.after()
-    references = References(configured=WEB_TO_CHAT if is_routed else frozenset())
-    monkeypatch.setattr(MachineMonitor, "references", references)
     paths, clock = DataPaths(tmp_path / "data"), SystemClock()
     paths.actuator.mkdir(parents=True)
     prepare(tmp_path / "shop.toml", paths)
@@ -367,7 +362,7 @@ async def test_the_end_of_a_discovered_process_is_a_crash_only_if_it_is_used(
             reader._take("chat", ObservedState(True, "1"))
             status = reader._take("chat", ObservedState(False, exit="the process is gone"))
 
-    assert (status.life.state is ProcessLifecycleState.STOPPED) is not is_routed
+    assert status.life.state is ProcessLifecycleState.DEAD
 
 
 def test_connect_writes_its_own_scope_and_saves_a_call_to_a_new_service(host):
@@ -430,13 +425,13 @@ UNIT = {"type": "systemd", "unit": "chat.service"}
 WEB_TO_CHAT = frozenset({("web", "chat")})
 
 
-async def test_a_process_that_nothing_uses_joins_and_leaves_with_one_notice_each(host):
+async def test_a_process_that_has_ended_stays_although_nothing_uses_it(host):
+    host.references = References()
     host.start("chat", **CHAT)
     assert "chat" in await host.after()
     host.delete("chat")
 
-    assert "chat" not in await host.after()
-    assert host.texts[1:] == ["service chat was removed and is no longer monitored"]
+    assert "chat" in await host.after(3_600)
 
 
 async def test_a_process_in_a_terminal_joins_late_unless_a_service_calls_it(host):
@@ -461,10 +456,8 @@ async def test_a_process_in_a_terminal_joins_late_unless_a_service_calls_it(host
 @pytest.mark.parametrize(
     ("resource", "references"),
     [
-        *((it, References(configured=WEB_TO_CHAT)) for it in (CHAT, CONTAINER, UNIT)),
-        *((it, References(observed=WEB_TO_CHAT)) for it in (CHAT, CONTAINER)),
-        (CHAT, None),
-        (CHAT, References(proxies=frozenset({"chat"}))),
+        *((it, References(configured=WEB_TO_CHAT)) for it in (CONTAINER, UNIT)),
+        (CONTAINER, References(observed=WEB_TO_CHAT)),
     ],
 )
 async def test_a_service_that_vanishes_stays_until_nothing_uses_it(host, resource, references):

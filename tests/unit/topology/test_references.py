@@ -63,12 +63,3 @@ def test_missing_services_keep_each_other_only_through_one_that_remains():
     calls = frozenset({("web", "a"), ("a", "b"), ("c", "d"), ("d", "c")})
 
     assert References(calls).needed("abcd", deleted=()) == {"a", "b"}
-
-
-def test_a_proxy_whose_process_has_ended_is_needed_by_its_sites():
-    memory = build(proxy(site("a.test", local(3000))), APP)
-    memory = build(ServiceReading(service=Service("nginx")), DEAD, before=memory, now_ms=1)
-    references, both = references_in(memory, 2), {"nginx", "app"}
-
-    assert references.needed(both, deleted=(), ended=both) == both
-    assert not references.needed(both, deleted=both)
