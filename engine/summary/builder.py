@@ -154,7 +154,10 @@ def build_summary(
         AnomalyTexts(it, it, it) for it in _slowness(incident, over=is_over)
     )
     ended = incident.ended
-    texts = [as_past(it) for it in seen.findings] if is_over else seen.findings
+    is_postponed = council is not None and has_recovery_status(
+        council, incident.key, RecoveryStatus.POSTPONED
+    )
+    texts = [as_past(it) for it in seen.findings] if is_over or is_postponed else seen.findings
     noticed_ms = seen.noticed_ms or seen.since_ms
     deeds = tuple(actions_taken(incident, council, noticed_ms, seen.ended_ms, seen.taken_over_by))
     in_vain = {it.service for it in deeds if it.by is ChangeInitiator.SWARM and it.helped is False}
