@@ -133,7 +133,7 @@ def test_the_low_disk_message_rarely_changes(free: int, total: int, bound: int) 
 def test_a_full_disk_is_reported_with_its_consequences() -> None:
     assert describe_low_disk(DiskCapacity(50 * GIB, 100 * GIB), "/run") == ""
     assert "2.0 GiB free" in describe_low_disk(DiskCapacity(3 * GIB // 2, 100 * GIB), "/run")
-    assert "agents on this node stop voting" in describe_low_disk(
+    assert "until their reserved space is used up" in describe_low_disk(
         DiskCapacity(MIN_FREE_BYTES - 1, GIB), "/run"
     )
 
