@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -395,6 +396,8 @@ def remove(config: Path) -> bool:
         _systemctl(*mode, "stop", *(it.name for it in files))
         _systemctl(*mode, "disable", "--quiet", unit.name)
         _environment_copy(unit).unlink(missing_ok=True)
+        with suppress(OSError):
+            _environment_copy(unit).parent.rmdir()
         for file in files:
             file.unlink()
             print(f"stopped and removed {file}")

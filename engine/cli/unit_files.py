@@ -30,6 +30,8 @@ PRIORITY = (f"Nice={NICE}",)
 """Directives for system units. A user's systemd instance is not permitted to apply them."""
 OOM_POLICY = "OOMPolicy=continue"
 """By default, systemd stops a whole unit when the kernel kills one of its processes."""
+NO_START_LIMIT = "StartLimitIntervalSec=0"
+"""If systemd gave up on the engine, it would also stop the notifier."""
 ENVIRONMENT = ("Environment=", "EnvironmentFile=")
 _SHARED_WITH_NOTIFIER = (
     *(*ENVIRONMENT, "SupplementaryGroups=", "NoNewPrivileges=", "Nice=", "CPUWeight="),
@@ -158,7 +160,8 @@ def with_external_notifier(engine: str, notifier: str) -> str:
 
 
 def _text(does: str, order: Iterable[str], service: Iterable[str], target: str) -> str:
-    lines = ["[Unit]", f"Description=Incident Commander: {does}", *order, "", "[Service]"]
+    lines = ["[Unit]", f"Description=Incident Commander: {does}", *order, NO_START_LIMIT]
+    lines += ["", "[Service]"]
     lines += [*service, OOM_POLICY, "Restart=always", "RestartSec=5"]
     if target:
         lines += ["", "[Install]", f"WantedBy={target}"]
