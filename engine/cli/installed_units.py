@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.cli.program import PACKAGE
-from engine.cli.unit_files import OOM_POLICY, USER
+from engine.cli.unit_files import EXPENDABLE, USER
 from engine.cli.unit_paths import SYSTEM
 from engine.core.paths import DataPaths
 
@@ -63,4 +63,4 @@ def with_isolation(unit: str) -> str:
 
 def with_oom_defaults(unit: str) -> str:
     """Return a unit's text without the setting that made the kernel kill the services first."""
-    return unit.replace("\nOOMScoreAdjust=-500\n", f"\n{OOM_POLICY}\n")
+    return unit.replace("\nOOMScoreAdjust=-500\n", "\n".join(["", *EXPENDABLE, ""]))

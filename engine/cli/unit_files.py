@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from engine.core.process.priority import CPU_WEIGHT, NICE
+from engine.core.process.priority import CPU_WEIGHT, NICE, OOM_SCORE_ADJUST
 from engine.core.process.privileges import closed_parent
 from engine.server.isolation.accounts import ENGINE_USER, LOG_GROUPS
 
@@ -28,8 +28,8 @@ USER = ENGINE_USER
 GROUPS = LOG_GROUPS
 PRIORITY = (f"Nice={NICE}",)
 """Directives for system units. A user's systemd instance is not permitted to apply them."""
-OOM_POLICY = "OOMPolicy=continue"
-"""By default, systemd stops a whole unit when the kernel kills one of its processes."""
+EXPENDABLE = (f"OOMScoreAdjust={OOM_SCORE_ADJUST}", "OOMPolicy=continue")
+"""The score must apply during the imports too. By default, one OOM kill would stop the whole unit."""
 NO_START_LIMIT = "StartLimitIntervalSec=0"
 """If systemd gave up on the engine, it would also stop the notifier."""
 ENVIRONMENT = ("Environment=", "EnvironmentFile=")
@@ -79,7 +79,13 @@ def unit_text(argv: Sequence[str], user: str, places: Mapping[str, str]) -> str:
         "monitors services and runs permitted fixes",
         # A user's systemd instance has no network targets.
         ("After=network-online.target", "Wants=network-online.target") if user else (),
-        (f"ExecStart={_line(argv)}", *_environment(places), *owner, "KillMode=process"),
+        (
+            f"ExecStart={_line(argv)}",
+            *_environment(places),
+            *owner,
+            *EXPENDABLE,
+            "KillMode=process",
+        ),
         f"{'multi-user' if user else 'default'}.target",
     )
 
@@ -104,6 +110,7 @@ def engine_text(
             f"SupplementaryGroups={' '.join(groups)}",
             "NoNewPrivileges=yes",
             *PRIORITY,
+            *EXPENDABLE,
             # Only for this unit: a service that a fix command starts stays in the actuator's cgroup.
             f"CPUWeight={CPU_WEIGHT}",
             *seen.lines,
@@ -130,6 +137,7 @@ def actuator_text(
             "KillMode=process",
             "TimeoutStartSec=infinity",
             *PRIORITY,
+            *EXPENDABLE,
         ),
         "",
     )
@@ -162,7 +170,7 @@ def with_external_notifier(engine: str, notifier: str) -> str:
 def _text(does: str, order: Iterable[str], service: Iterable[str], target: str) -> str:
     lines = ["[Unit]", f"Description=Incident Commander: {does}", *order, NO_START_LIMIT]
     lines += ["", "[Service]"]
-    lines += [*service, OOM_POLICY, "Restart=always", "RestartSec=5"]
+    lines += [*service, "Restart=always", "RestartSec=5"]
     if target:
         lines += ["", "[Install]", f"WantedBy={target}"]
     return "\n".join([*lines, ""])

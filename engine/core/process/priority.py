@@ -24,7 +24,7 @@ def raise_priority(*, is_expendable: bool = True) -> None:
     """Raise this process's CPU priority as far as it is permitted to, and set its OOM score. Never fail.
 
     The notifier is not expendable, and has the OOM score of any service. It reports the others' end.
-    A value that the user or the service manager has already changed is kept. Call this before
+    A nice value or a negative score that the user or the service manager has set is kept. Call this before
     starting threads, because each thread has its own nice value.
     """
     if os.getpriority(os.PRIO_PROCESS, 0) == 0:
@@ -34,8 +34,10 @@ def raise_priority(*, is_expendable: bool = True) -> None:
     # alone, because the user's other programs are in it.
     if (nice := os.getpriority(os.PRIO_PROCESS, 0)) < 0 and os.getsid(0) == os.getpid():
         _write(_AUTOGROUP, nice)
-    if _oom_score_adjust() in (0, OOM_SCORE_ADJUST):
-        _write(_OOM_SCORE, OOM_SCORE_ADJUST if is_expendable else 0)
+    if is_expendable and _oom_score_adjust() >= 0:
+        _write(_OOM_SCORE, OOM_SCORE_ADJUST)
+    elif _oom_score_adjust() == OOM_SCORE_ADJUST:
+        _reset_oom_score(_OOM_SCORE)
 
 
 def normal_priority_hook(then: Callable[[], None] | None = None) -> Callable[[], None] | None:
@@ -51,7 +53,7 @@ def normal_priority_hook(then: Callable[[], None] | None = None) -> Callable[[],
         if is_favoured:
             os.setpriority(os.PRIO_PROCESS, 0, 0)
         if is_adjusted:
-            _write(_OOM_SCORE, 0)
+            _reset_oom_score(_OOM_SCORE)
         if then is not None:
             then()
 
@@ -70,7 +72,13 @@ def lower_child_priority(pid: int) -> None:
         with suppress(OSError):
             os.setpriority(os.PRIO_PROCESS, pid, 0)
     if _has_own_oom_score():
-        _write(_OOM_SCORE.parents[1] / str(pid) / _OOM_SCORE.name, 0)
+        _reset_oom_score(_OOM_SCORE.parents[1] / str(pid) / _OOM_SCORE.name)
+
+
+def _reset_oom_score(path: Path) -> None:
+    # Without privileges, a write below the floor fails. In a user's systemd, the floor is 100.
+    for value in (200, 100, 0):
+        _write(path, value)
 
 
 def _has_own_oom_score() -> bool:

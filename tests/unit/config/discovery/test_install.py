@@ -70,7 +70,8 @@ def test_an_upgrade_gives_the_notifier_a_unit_with_the_engines_variables(
 
     text, notifier = engine.read_text(), units.notifier.read_text()
     assert text.count(f"Wants={units.notifier.name}\n") == text.count(" --external notifier") == 1
-    assert "OOMScoreAdjust" not in text + units.actuator.read_text() + notifier
+    assert (text + units.actuator.read_text()).count("OOMScoreAdjust=1000\n") == 2
+    assert "OOMScoreAdjust" not in notifier
     assert f"/code/main.py serve notifier --data-dir {paths.root}\n" in notifier
     assert "Environment=PATH=/opt\n" in notifier
     assert "MemoryMax" not in notifier
