@@ -247,6 +247,7 @@ def test_on_a_full_disk_the_agents_still_report_and_agree_on_a_cleanup(server: S
     """)
     settings = SETTINGS.replace('medium = "observe"', 'medium = "auto"')
     server.start(f'{settings}[checks]\nexpendable = ["{CACHE}"]\n')
+    server.shell("ic policy trust web auto --fix free-disk-space --force")
     server.host.wait_for(f"test $(du -cm {DATA}/agents/*/votes | tail -1 | cut -f1) -ge 15")
     # The service logs to that disk. Root's writer also takes the blocks that ext4 reserves for root.
     server.host.machine.install(
