@@ -36,7 +36,7 @@ def isolation_findings(paths: DataPaths) -> Iterator[DoctorFinding]:
         detail = "the agents and the web server share one user, which can read every agent's key"
         yield DoctorFinding("isolation", DoctorStatus.WARN, detail, f"sudo {COMMAND} admin upgrade")
     if not units.notifier.exists():
-        detail = "systemd stops the notifier with the engine, so a failed engine pages nobody"
+        detail = "the notifier has no unit of its own, so a failed engine pages nobody"
         yield DoctorFinding("units", DoctorStatus.WARN, detail, f"sudo {COMMAND} admin upgrade")
     trusted = [units.code / "engine", Path(sys.executable), paths.root.parent]
     with suppress(OSError):
