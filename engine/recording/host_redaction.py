@@ -90,8 +90,8 @@ class HostRedactor:
         self._secrets: set[str] = set()
         self._edits: dict[str, str] = {}
         self._repeated: re.Pattern[str] | None = None
-        self._text, self._line = cache(self._text), cache(self._line)
-        self._entry = cache(self._entry)
+        self._text, self._line = cache(self._mask_text), cache(self._mask_line)
+        self._entry = cache(self._mask_entry)
         self._replacer = TextEditor(self._without_repeated)
         self._addresses = StandIns()
 
@@ -165,7 +165,7 @@ class HostRedactor:
             masked[index] = masked[index].replace(secret, self._secret(secret))
         return masked
 
-    def _text(self, kind: str, text: str, name: str) -> str:
+    def _mask_text(self, kind: str, text: str, name: str) -> str:
         """Mask the value of the field ``name``. ``kind`` is log, setting, field (of a platform) or name."""
         if name.startswith(VARIABLE) and kind not in ("log", "name"):
             return self._variable(name[1:], text)
@@ -199,7 +199,7 @@ class HostRedactor:
         shown = self._text("field", *(found.group(2, 1) if found else (line, "text")))
         return f"{found[1]}={shown}" if found else shown
 
-    def _entry(self, entry: str) -> str:
+    def _mask_entry(self, entry: str) -> str:
         """Mask a line of a log, with the indented lines below it."""
         start = -1 if '"jid"' in entry else entry.find('{"')
         if start >= 0 and (edited := self._editor("log").document(entry[start:])) is not None:
@@ -238,7 +238,7 @@ class HostRedactor:
         shown = self._under_secret_name(name, secret)
         return line[:start] + line[start:].replace(secret, shown, 1) + rest
 
-    def _line(self, line: str, kind: str, owner: str) -> str:
+    def _mask_line(self, line: str, kind: str, owner: str) -> str:
         if LOG_LINE.match(line) or _STATEMENT.match(line):
             return self._entry(line)
         if (edited := self._editor(kind).document(line)) is not None:
