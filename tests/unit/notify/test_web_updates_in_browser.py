@@ -35,8 +35,11 @@ async def test_a_new_plan_waits_for_the_user_and_a_lost_server_is_reported(tmp_p
     async with open_browser() as browser:
         async with web_interface(tmp_path) as (engine, url):
             page = await signed_in_phone(browser, engine, url)
+            home = page.url
+            await page.goto(f"{url}history")  # A bookmark leads to the session.
+            await page.wait_for_url(f"{home}history")
             for path in ("", "history", "service?name=api", "incident?id=1"):
-                await page.goto(url + path)
+                await page.goto(home + path)
                 assert await page.evaluate("document.documentElement.scrollWidth") == 360
             for shown in (
                 page.locator("h1"),
@@ -71,7 +74,7 @@ async def test_an_incident_that_opens_appears_on_the_open_overview(tmp_path: Pat
         heading, cards = page.locator("h1"), page.locator("#incidents a.entry")
         await expect(heading).to_have_text("Status unknown")
         await engine.start()
-        await expect(heading).to_have_text("No open incidents")
+        await expect(heading).to_have_text("1 failing service")
 
         engine.state = replace(engine.state, incident=INCIDENT)
         await expect(cards).to_contain_text([BRIEF.headline])
@@ -85,7 +88,7 @@ async def test_an_incident_that_opens_appears_on_the_open_overview(tmp_path: Pat
         engine.state = replace(engine.state, incident=replace(INCIDENT, closed_ms=NOW_MS))
         await expect(cards).to_have_count(1)
         await cards.click()
-        await page.wait_for_url(f"{url}incident?id=2")
+        await page.wait_for_url(f"{url}~*/incident?id=2")
 
 
 async def test_the_log_can_be_filtered_and_paused(tmp_path: Path) -> None:
