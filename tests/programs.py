@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 BASE_SYSTEM = """
-    awk basename bash cat chmod chown cmp cp cut date dd df diff dirname du echo env expr false find
+    awk basename bash cat chgrp chmod chown cmp cp cut date dd df diff dirname du echo env expr false find
     git grep gzip head id install ln ls make mkdir mkfifo mktemp mv nice nohup printf pwd readlink
     realpath rm rmdir sed seq sh sha256sum sleep sort stat sync tail tar tee test timeout touch tr
     true truncate uname uniq wc xargs yes

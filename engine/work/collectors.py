@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.datastores.locks import BLOCKED
-from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import (
     CheckFinding,
     CheckReport,
@@ -18,6 +17,7 @@ from engine.checks.model import (
     FindingSeverity,
 )
 from engine.checks.registry import CHECKS
+from engine.checks.stored_value import StoredValue
 from engine.checks.work import JOB_CHECKS, WORKER_CHECKS
 from engine.host.readings import NotRecordedError
 from engine.topology.health import Availability, WorkHealth, WorkKind

@@ -17,8 +17,8 @@ from engine.checks.mapping.externals import (
     external_health,
 )
 from engine.checks.mapping.read.services import ServiceReader, Sockets, SocketSample
-from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CollectorStatus
+from engine.checks.stored_value import StoredValue
 from engine.checks.traffic_readings import ServiceSockets
 from engine.host import identity
 from engine.topology.builder import MapMemory, build_map, is_external

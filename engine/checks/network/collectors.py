@@ -4,11 +4,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult
-from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.network.catalogue import CHECK_IDS
 from engine.checks.network.read.connect import probe_ports
 from engine.checks.network.targets import probe_targets
 from engine.checks.reachability import MAX_PROBES, PathProbe, ProbeOutcome
+from engine.checks.stored_value import StoredValue
 from engine.core.clock import Clock
 from engine.host.clock import HostClock
 from engine.topology.builder import MapMemory

@@ -18,7 +18,6 @@ from engine.checks.collector import (
     CollectorResult,
     ServiceTarget,
 )
-from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CheckFinding, CollectorStatus
 from engine.checks.sites.browsing import not_checked
 from engine.checks.sites.catalogue import PORT_UNRESPONSIVE, SITE_CHANGED, SITE_DOWN, SITE_REMOVED
@@ -54,6 +53,7 @@ from engine.checks.sites.visitors import (
     visitors_failure,
     weighed,
 )
+from engine.checks.stored_value import StoredValue
 from engine.checks.traffic.visited_pages import VisitedPage
 from engine.core.limitation import Limitation
 from engine.host import clock

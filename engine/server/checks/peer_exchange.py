@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from engine.checks.mapping.read.stored import StoredValue
+from engine.checks.stored_value import StoredValue
 from engine.config.node_calls import missing_node_calls
 from engine.consensus.client import Overloaded
 from engine.consensus.cluster.epoch_config import amendments_of, catalogue_of

@@ -375,6 +375,7 @@ def test_connect_writes_its_own_scope_and_saves_a_call_to_a_new_service(host):
     assert new_calls([call], host.fleet, ["crm"]) == (call,)
 
 
+@pytest.mark.programs("setsid")
 async def test_the_fingerprint_shows_a_port_and_a_process_that_lasts(port):
     reader = FingerprintReader()
     shell = await asyncio.create_subprocess_exec(

@@ -22,8 +22,8 @@ from engine.checks.host.forecast import Plateau
 from engine.checks.host.read import proc
 from engine.checks.host.read.expendable import AllowList, CleanupFinder
 from engine.checks.host.read.large_files import LargeFileFinder
-from engine.checks.mapping.read.stored import StoredValue
 from engine.checks.model import CheckFinding, CollectorStatus, FindingSeverity, HostUsage
+from engine.checks.stored_value import StoredValue
 from engine.host import files
 from engine.host.processes import proc_link, proc_path, proc_text, root_of
 

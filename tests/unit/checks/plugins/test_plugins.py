@@ -217,6 +217,7 @@ def test_invalid_settings_are_rejected(tmp_path, keys, error):
     assert "operations.md" not in str(raised.value)
 
 
+@pytest.mark.programs("setsid")
 def test_a_child_in_another_process_group_does_not_hide_the_result(shared):
     child = f"touch {shared}/ready; while [ -e {shared}/ready ]; do sleep 0.1; done"
     script = f"setsid sh -c '{child}' & until [ -e {shared}/ready ]; do sleep 0.1; done; echo bad; exit 2"

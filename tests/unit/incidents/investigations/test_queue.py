@@ -24,7 +24,7 @@ from engine.llm.settings import InvestigationConfig, LlmConfig, write_worker_con
 from engine.server.views import investigation_queue
 from engine.server.views.investigation_queue import InvestigationQueue
 from engine.stream.state import ScreenState
-from tests.unit.notify.test_web_interface import get, sign_in
+from tests.unit.notify.test_web_interface import get, home, sign_in
 from tests.unit.notify.web_harness import (
     BRIEF,
     INCIDENT,
@@ -152,7 +152,7 @@ async def test_the_web_page_shows_the_labelled_opinion_with_its_steps(tmp_path: 
         engine.hub.publish(engine.state)
         await sign_in(browser, url, login_token(engine.paths))
 
-        _, html = await get(browser, f"{url}incident?id=1")
+        _, html = await get(browser, f"{home(browser, url)}incident?id=1")
 
     for text in ("not verified by the agents", "&lt;b&gt;disk", "Not the cache.", "overview() →"):
         assert text in html

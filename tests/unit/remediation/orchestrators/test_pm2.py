@@ -76,7 +76,7 @@ async def test_the_saved_applications_of_a_dead_daemon_are_down_and_nothing_is_s
 
 @pytest.fixture
 def pm2(tmp_path_factory):
-    require("pm2", "node")
+    require("pm2", "node", "ps")
     home = tmp_path_factory.mktemp("pm2")
     variables = {
         "PATH": os.environ["PATH"],
