@@ -9,7 +9,6 @@ from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes import repair_planning
 from engine.agents.fixes.choice import FixChoice, choose_fix
-from engine.agents.fixes.harm import cannot_start
 from engine.agents.fixes.instance_safety import OBSTACLE, obstacle_ids, plan_obstacle
 from engine.agents.fixes.manual_actions import missing_readings, safety_objection
 from engine.agents.fixes.own_reading import vote_delay_ms
@@ -289,8 +288,6 @@ class ProposalHandler:
                 and not any(missing_readings(it.service, window, now_ms) for it in plan.actions)
                 and bool(safety_objection(plan, window, now_ms))
             )
-        if cannot_start(plan, self._window, now.unix_ms):
-            return True
         if guarded.is_guarded(plan):
             return guarded.is_outdated(plan, self._window, now.unix_ms)
         view = self._view(incident, now)

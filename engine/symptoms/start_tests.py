@@ -2,7 +2,7 @@
 
 from engine.checks.host.starts import StartProblem, start_problem_in
 from engine.consensus.cluster.action_guards import stops_process
-from engine.core.types import RemediationPlan, ServiceName
+from engine.core.types import RemediationPlan, Repair, RevertChange, RollBack, ServiceName
 from engine.telemetry.sliding_window import SlidingWindow
 
 
@@ -24,3 +24,19 @@ def start_problems(plan: RemediationPlan, window: SlidingWindow, now_ms: int) ->
     """Return the problems of the services that ``plan`` may stop."""
     stopped = dict.fromkeys(action.service for action in plan.actions if stops_process(action))
     return [problem for name in stopped if (problem := start_problem(name, window, now_ms))]
+
+
+def is_restart(action: Repair) -> bool:
+    """Check whether ``action`` starts a service again with its present release and configuration."""
+    return stops_process(action) and not isinstance(action, RevertChange | RollBack)
+
+
+def failing_start(
+    plan: RemediationPlan, window: SlidingWindow, now_ms: int
+) -> tuple[str, str] | None:
+    """Return a running service that ``plan`` restarts and whose start would fail, with the failed test."""
+    for action in filter(is_restart, plan.actions):
+        problem = start_problem(action.service, window, now_ms)
+        if problem and problem.is_certain:
+            return action.service, problem.outcome.value
+    return None

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from engine.agents.fixes import planning
 from engine.agents.fixes.escalation import needs_escalation
-from engine.agents.fixes.harm import awaits_start_test, cannot_start
+from engine.agents.fixes.harm import awaits_start_test
 from engine.agents.fixes.instance_safety import plan_obstacle
 from engine.agents.fixes.own_reading import awaits_readings
 from engine.agents.fixes.plan_limits import is_futile, is_restart_premature
@@ -62,8 +62,6 @@ def choose_fix(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
     choice = _best_choice(view, stopwatch, now)
     if choice.plan and plan_obstacle(choice.plan, view.machine, view.window, view.now_ms):
         return FixChoice(needs_operator=True, withheld=choice.plan)
-    if choice.plan and cannot_start(choice.plan, view.window, view.now_ms):
-        return FixChoice(needs_operator=True)
     if choice.plan and (
         awaits_readings(choice.plan, view.window, view.now_ms)
         or awaits_start_test(choice.plan, view.window, view.now_ms)

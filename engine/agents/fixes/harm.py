@@ -21,12 +21,11 @@ from engine.core.types import (
     FreeDiskSpace,
     RemediationPlan,
     Repair,
-    RevertChange,
     RollBack,
     RunCommand,
 )
 from engine.symptoms.data_loss import interrupted_jobs
-from engine.symptoms.start_tests import is_down, start_problem, start_problems
+from engine.symptoms.start_tests import is_down, is_restart, start_problem, start_problems
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -48,32 +47,21 @@ def possible_harm(plan: RemediationPlan, view: IncidentView) -> set[str]:
             reasons.add(ANY_PLUGIN)
         if not stops_process(action):
             continue
-        if is_stopped(window, action.service) and not _is_restart(action):
+        if is_stopped(window, action.service) and not is_restart(action):
             reasons.add(WAS_STOPPED)
         problem = start_problem(action.service, window, now_ms)
         # An undo replaces the configuration, and tests the restored one itself.
-        if problem and (_is_restart(action) or problem.outcome is not StartOutcome.CONFIGURATION):
+        if problem and (is_restart(action) or problem.outcome is not StartOutcome.CONFIGURATION):
             reasons.add(MAY_NOT_START)
-        if _is_restart(action) and _loads_edit(action, window, now_ms):
+        if is_restart(action) and _loads_edit(action, window, now_ms):
             reasons.add(LOADS_EDIT)
     return reasons
-
-
-def cannot_start(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether ``plan`` restarts a running service whose start would fail."""
-    restarted = (action.service for action in plan.actions if _is_restart(action))
-    problems = (start_problem(service, window, now_ms) for service in restarted)
-    return any(problem and problem.is_certain for problem in problems)
 
 
 def awaits_start_test(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether the test of a service that ``plan`` may stop has no result yet."""
     problems = start_problems(plan, window, now_ms)
     return any(problem.outcome is StartOutcome.PENDING for problem in problems)
-
-
-def _is_restart(action: Repair) -> bool:
-    return stops_process(action) and not isinstance(action, RevertChange | RollBack)
 
 
 def _loads_edit(action: Repair, window: SlidingWindow, now_ms: int) -> bool:

@@ -1,5 +1,6 @@
-"""Keeps the last healthy instance of a service running, by one agent's readings. No I/O."""
+"""Keeps a service running if it is the last healthy instance, or could not start again. No I/O."""
 
+from engine.checks.host.starts import StartOutcome
 from engine.consensus.cluster.generic_actions import is_exhausted_restart
 from engine.consensus.cluster.instances import label_of, siblings_of
 from engine.consensus.cluster.plan_nodes import SPANS_SEVERAL_NODES, is_rolling, unrunnable_reason
@@ -14,11 +15,17 @@ from engine.core.types import (
     RollBack,
 )
 from engine.symptoms.instance_health import is_healthy
+from engine.symptoms.start_tests import failing_start
 from engine.telemetry.sliding_window import SlidingWindow
 
 OBSTACLE = "plan-obstacle"
 """The attribute that says why the agents propose no plan: the attempt, followed by ``obstacle_ids``."""
-_SEVERAL_NODES, _LAST_HEALTHY = "several-nodes", "last-healthy"
+_SEVERAL_NODES, _LAST_HEALTHY, _CANNOT_START = "several-nodes", "last-healthy", "cannot-start"
+_START_FAILURES: dict[str, str] = {
+    StartOutcome.NAME: "one of its host names does not resolve",
+    StartOutcome.DEPENDENCY: "one of its dependencies accepts no new connection",
+    StartOutcome.CONFIGURATION: "its configuration does not load",
+}
 
 
 def is_last_healthy(action: Repair, window: SlidingWindow, now_ms: int) -> bool:
@@ -54,6 +61,8 @@ def obstacle_ids(
     fleet, catalogue = machine.manifest, machine.law.catalogue
     if unrunnable_reason(plan, fleet, catalogue):
         return (_SEVERAL_NODES,)
+    if failing := failing_start(plan, window, now_ms):
+        return (_CANNOT_START, *failing)
     # Only the later steps of a rolling plan are checked in their turn.
     actions = plan.actions[:1] if is_rolling(plan, fleet, catalogue) else plan.actions
     last = next((it for it in actions if is_last_healthy(it, window, now_ms)), None)
@@ -70,4 +79,7 @@ def _describe(ids: tuple[str, ...], machine: IncidentStateMachine) -> str:
     if len(ids) == 2 and ids[0] == _LAST_HEALTHY:
         label = label_of(machine.manifest, ids[1])
         return f"the fix would interrupt {label}, which is the last healthy instance"
+    if len(ids) == 3 and ids[0] == _CANNOT_START and ids[2] in _START_FAILURES:
+        label = label_of(machine.manifest, ids[1])
+        return f"{label} would not start again after a restart, because {_START_FAILURES[ids[2]]}"
     return SPANS_SEVERAL_NODES if ids == (_SEVERAL_NODES,) else ""

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from engine.agents.changes.container_starts import awaits_route
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes.exhaustion import HEAP, exhausted_resource, is_kept_busy
-from engine.agents.fixes.harm import cannot_start, possible_harm
+from engine.agents.fixes.harm import possible_harm
 from engine.agents.fixes.remedy import IncidentView
 from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.consensus.cluster.action_guards import stops_process
@@ -140,8 +140,6 @@ def _was_refused_for_worker(plan: RemediationPlan, view: IncidentView) -> bool:
 def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> RemediationPlan | None:
     """Return ``plan`` with this agent's reasons for an approval, or None if it must not be proposed."""
     machine, window = view.machine, view.window
-    if cannot_start(plan, window, view.now_ms):
-        return None
     restarted = (
         it.service for it in plan.actions if isinstance(it, RestartService | RestartReplica)
     )

@@ -30,6 +30,7 @@ from engine.core.types import (
     RestartService,
     RevertChange,
 )
+from engine.incidents.views.blockers import instance_reason
 from engine.platforms.observed_state import ObservedState
 from engine.telemetry.samples import ChangesObservation, ChecksObservation
 from engine.topology.model import Connection, ExternalDependency, SystemMap
@@ -111,6 +112,7 @@ def test_a_restart_that_would_fail_is_not_proposed(site):
     site.findings[START.id] = start_finding(WEB, StartProblem(StartOutcome.NAME, "no resolver"))
     site.exhaust_web()
     assert (site.actions, site.incidents[-1].status) == ([], IncidentStatus.HANDED_OVER)
+    assert "web would not start again" in instance_reason(site.incidents[-1], site.council)
 
 
 def test_an_untested_restart_asks_and_is_withdrawn_when_the_test_fails(site):
