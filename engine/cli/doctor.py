@@ -21,7 +21,6 @@ from engine.cli.program import INSTALLED
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.installation import COMMAND
 from engine.core.process import server_binaries
-from engine.core.redaction import redact_output
 from engine.incidents.postmortem.escaping import plain as one_line
 
 __all__ = ["DoctorFinding", "DoctorStatus", "add_arguments", "examine", "format_finding", "run"]
@@ -141,7 +140,7 @@ def format_finding(finding: DoctorFinding, *, plain: bool) -> str:
     # The detail contains untrusted text from services, tools and files.
     line = f"{glyph}{finding.status.word:<9}{finding.name:<16} {one_line(finding.detail)}"
     hint = f"{'':{len(glyph)}}{'fix:':<9}{one_line(finding.mend)}"
-    return redact_output(f"{line}\n{hint}" if finding.mend else line)
+    return f"{line}\n{hint}" if finding.mend else line
 
 
 def examine() -> Iterator[DoctorFinding]:

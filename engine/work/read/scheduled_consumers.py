@@ -33,7 +33,7 @@ class ScheduledConsumers:
             if queue.length or earlier.length or (scheduled and any(queue.consumers)):
                 self._read_jobs(now_ms)
                 job = self._by_command(queue) or self._by_timing(queue, earlier, earlier_ms)
-                scheduled = job and _as_consumer(job)
+                scheduled = _as_consumer(job) if job else None
             found.append(replace(queue, scheduled=scheduled))
         self._earlier = {(queue.system, queue.name): (queue, now_ms) for queue in found}
         return found
