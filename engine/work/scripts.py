@@ -38,7 +38,7 @@ _PREPARATION = frozenset({"cd", "test", "[", ".", "source", "sleep", "umask", "e
 _CONDITION = re.compile(
     r"(?:^|[;&(] *)(?:! *)?(?:/usr)?(?:/bin/)?"
     r"(?:(?:\[\[?|test) (?!-x )|\(\(|(?:expr|grep|pgrep|pidof|mountpoint|on_ac_power)\b"
-    r"|systemctl [^;&|]{0,40}is-active )[^;&]{0,300}&&(?:[^;{]|\{[^{}]{0,300}\})*;?$"
+    r"|[^;&|]{1,50} is-active )[^;&]{0,300}&&(?:[^;{]|\{[^{}]{0,300}\})*;?$"
 )
 """A test without effects before ``&&``. One for the program itself fails only if something is broken."""
 

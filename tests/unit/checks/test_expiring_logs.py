@@ -31,7 +31,11 @@ def test_a_copy_is_about_to_expire_in_its_last_week(options, suffix, age_days, i
 
 
 def cleanups(expiring_mib, category):
-    disk = Filesystem(mount=Mount("8:1", "/logs", "ext4", is_writable=True, is_frozen=False), total_bytes=1_000 << 20, free_bytes=0)
+    disk = Filesystem(
+        mount=Mount("8:1", "/logs", "ext4", is_writable=True, is_frozen=False),
+        total_bytes=1_000 << 20,
+        free_bytes=0,
+    )
     found = {category: [ListedFile(1, "/logs/kept.log.1", 300 << 20)]}
     expiring = ListedFile(2, "/logs/crm.log.9", expiring_mib << 20, is_expiring=True)
     found.setdefault(Category.ROTATED_LOGS, []).append(expiring)

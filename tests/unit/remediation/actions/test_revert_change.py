@@ -331,7 +331,11 @@ LOOP = PROGRAM.replace("exec sleep 600", "while sleep 600; do :; done") + "stopa
 
 @pytest.mark.parametrize(
     ("site", "is_restarted"),
-    [(LOOP, False), (LOOP.replace("sleep 600", "tail -f /dev/null"), True), (LOOP.replace("while sleep", ". /dev/null; while sleep"), True)],
+    [
+        (LOOP, False),
+        (LOOP.replace("sleep 600", "tail -f /dev/null"), True),
+        (LOOP.replace("while sleep", ". /dev/null; while sleep"), True),
+    ],
     indirect=["site"],
     ids=["sleeping", "working", "with a sourced file"],
 )
