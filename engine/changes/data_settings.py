@@ -1,17 +1,18 @@
 """Tells whether a service's settings select where its data is stored. No I/O.
 
 An unknown setting may name a database, a bucket or a directory. An edit is therefore known to leave
-the data in place only if it changes quantities, switches and plain words of other settings.
+the data in place only if it changes quantities, switches and a few settings that are known by name.
 """
 
 import re
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from functools import lru_cache
+from itertools import pairwise, zip_longest
 from typing import NamedTuple
 
 from engine.changes.observer import ContentFormat, Part
-from engine.changes.statements import normalized, statements_of
+from engine.changes.statements import Statement, normalized, statements_of
 from engine.core.integrations import Role, integration_of
 from engine.core.types import ChangeKind
 from engine.topology.mentions import DATABASE_PORTS, STORE_PORTS
@@ -38,7 +39,6 @@ class NamedDatabase(StrEnum):
 class _Setting(NamedTuple):
     section: str
     name: str
-    values: tuple[str, ...]
 
 
 def _words(alternatives: str) -> re.Pattern[str]:
@@ -58,31 +58,44 @@ _NAMES_PLACE = _words(
 )
 _TUNES = _words(
     r"size|timeout|max\w*|min|minimum|limit|pool|retry|retries|interval|ttl|delay|level|worker|thread"
-    r"|concurrency|memory|cpu|buffer|lifetime|debug|connections"
+    r"|concurrency|memory|cpu|buffer|lifetime|connections"
 )
-_HOLDS_NO_DATA = re.compile(
-    r"health|probe|(?<![a-z])(?:log(?:s|ging|file|config)?|listen|bind|port_bindings|exposed_ports|labels"
-    r"|annotations|description|documentation|after|wants|requires|pidfile)(?![a-z])"
+_NO_DATA_SECTION = re.compile(
+    r"healthcheck|(?:liveness|readiness|startup)_probe|labels|annotations|log_config|restart_policy"
+    r"|port_bindings|exposed_ports"
+)
+_NO_DATA_SETTING = re.compile(
+    r"(?:access_|error_)log(?:_?file)?|log_?file|health_?check_(?:url|path)|pid_?file"
+    r"|(?:listen|bind)(?:_addr|_address|_port)?|description|documentation|after|wants|requires"
+    r"|restart|image_pull_policy"
 )
 _SECRET = re.compile(r"(?:pass(?:word|wd)?|secret|token|key)$")
 """The undo of a secret has its own reason for approval."""
 _SELECTS_BEHAVIOUR = re.compile(
-    r"(?:mode|theme|lang|language|locale|currency|format|encoding|title|greeting|message|timezone|flags?)$"
+    r"(?:mode|theme|lang|language|locale|currency|format|encoding|title|greeting|message|timezone|tz|level|flags?)$"
 )
-_PLAIN = re.compile(r"[a-z]*|-?\d+(?:\.\d+)?(?:[a-z]{1,3}|%)?|--?[a-z][\w:+-]*")
+_QUANTITY = re.compile(r"(?i)-?\d+(?:\.\d+)?(?:[a-z]{1,3}|%)?")
+_SWITCH = re.compile(r"(?i)true|false|yes|no|on|off|enabled|disabled")
+_OPTION = re.compile(r"--?[A-Za-z][\w.:+-]*")
+_COMMANDS = frozenset({"exec_start", "exec", "cmd", "entrypoint", "command"})
+_PROGRAM = "program of a command"
 _LOCATION = re.compile(r"[/\\@]|[a-z\d]:\d|\d\.\d+\.\d+\.\d|\.(?:db|sqlite3?)$")
 _ASSIGNS = re.compile(
-    r"(?:export|environment|env|define|const|set_env|(?:fastcgi|uwsgi|scgi)_param|\w+_env_var) (?=\S+ )"
+    r"(?i)(?:export|environment|env|define|const|set_env|(?:fastcgi|uwsgi|scgi)_param|\w+_env_var) (?=\S+ )"
 )
 _ROUTES_REQUESTS = re.compile(
     rb"(?im)^[ \t]*+(?:location [^\n{]{1,200}\{|(?:proxy_pass|fastcgi_pass|reverse_proxy|default_backend|<VirtualHost) [^=])"
 )
 _PORT = re.compile(r":(\d+)\b")
 _COMMENT_LINE = re.compile(rb"(?m)^[ \t]*+[#;].*")
-_DATABASE_FILE = re.compile(rb"sqlite3?(?:\+\w+)?:|\.(?:sqlite3?|db)(?![\w.])")
+_DATABASE_FILE = re.compile(
+    rb"sqlite|\.(?:duck)?db(?![\w.])|(?:db|database)[_.-]?(?:path|file|dir)"
+    rb"|(?:db|database)[\"']?[ \t]*+[=:][ \t\"']*+\.?/(?!/)"
+)
 _DATABASE_SERVER = re.compile(
-    rb"(?:postgres|postgis|pgsql|mysql|mariadb|mongodb|mssql|sqlserver|oracle)[\w+]{0,20}:/"
-    rb"|(?:db|database|pg|postgres(?:ql)?|mysql|mongo)_{0,2}(?:host|server|addr|url|dsn|name)"
+    rb"database|sql|connection_?string|adapter|jdbc:|pg_{0,2}(?:host|server|addr|url|dsn|name)"
+    rb"|postg(?:res|is)|mongo|oracle|clickhouse|cassandra"
+    rb"|(?<!redis.)(?<!\d)db(?:host|name|(?![a-z\d]))[\w.-]{0,40}+[\"']?[ \t]*+[=:,]"
     + rb"|:(?:%b)\b"
     % b"|".join(b"%d" % port for port in sorted(DATABASE_PORTS))
 )
@@ -93,13 +106,10 @@ def may_move_data(current: Part | None, saved: Part | None) -> bool:
     part = current or saved
     if part is None or not all(_has_settings(each) for each in (current, saved) if each):
         return False
-    now, then = (set(_settings_of(each)) if each else set[_Setting]() for each in (current, saved))
-    for own, others in ((now - then, then - now), (then - now, now - then)):
-        other_values: dict[tuple[str, str], set[str]] = {}
-        for other in others:
-            other_values.setdefault((other.section, other.name), set()).update(other.values)
-        for setting in own:
-            if _may_select_data(setting, other_values.get((setting.section, setting.name))):
+    now, then = _values_in(current), _values_in(saved)
+    for setting in now.keys() | then.keys():
+        for words in _changed_words(now.get(setting, []), then.get(setting, [])):
+            if not _is_harmless(setting, words):
                 return True
     return False
 
@@ -141,59 +151,83 @@ def _is_proxy_file(part: Part) -> bool:
     )
 
 
-def _settings_of(part: Part) -> Iterator[_Setting]:
-    """Yield a part's settings. Of a proxy's, only those that can lead to a data store count."""
+def _values_in(part: Part | None) -> dict[_Setting, list[str]]:
+    """Return the words of each setting's values, in their order and as written."""
+    found: dict[_Setting, list[str]] = {}
+    for setting, word in _settings_of(part) if part else ():
+        found.setdefault(setting, []).append(word)
+    return found
+
+
+def _settings_of(part: Part) -> Iterator[tuple[_Setting, str]]:
+    """Yield each word with its setting. Of a proxy's, only those that can lead to a data store count."""
     if part.format is ContentFormat.VARIABLES:
         for line in part.content.decode(errors="replace").splitlines():
             name, is_set, value = line.strip().partition("=")
             if is_set and not name.startswith("#"):
-                last_word = normalized(name).rpartition(" ")[2]
-                yield _Setting("", last_word, (value.strip("\"' ").lower(),))
+                yield _Setting("", normalized(name).rpartition(" ")[2]), value.strip("\"' ")
         return
     is_proxy_file = _is_proxy_file(part)
-    for statement in statements_of(part.content):
-        assignment = _ASSIGNS.match(statement.text)
-        ports = {int(port[:5]) for port in _PORT.findall(statement.text)}
+    statements = [*statements_of(part.content, keeps_case=True), Statement((), "")]
+    for (parents, text), following in pairwise(statements):
+        assignment = _ASSIGNS.match(text)
+        ports = {int(port[:5]) for port in _PORT.findall(text)}
         if is_proxy_file and not assignment and ports.isdisjoint(STORE_PORTS):
             continue
-        name, *values = statement.text[assignment.end() if assignment else 0 :].split() or [""]
-        section = "" if assignment or is_proxy_file else " ".join(statement.parents[-2:])
-        if assignment and len(values) % 2:  # A unit sets several variables on one line.
-            words = (name, *values)
-            for index in range(0, len(words), 2):
-                yield _Setting("", words[index], words[index + 1 : index + 2])
+        words = text[assignment.end() if assignment else 0 :].split() or [""]
+        name = normalized(words[0])
+        keys = [] if assignment or is_proxy_file else [normalized(key) for key in parents]
+        if any(map(_NO_DATA_SECTION.fullmatch, (*keys, name.partition(".")[0]))):
+            continue
+        section = " ".join(keys[-2:])
+        if assignment and not len(words) % 2:  # A unit sets several variables on one line.
+            for variable, value in zip(words[::2], words[1::2], strict=True):
+                yield _Setting("", normalized(variable)), value
+        elif name.startswith("-"):
+            yield from _arguments(_Setting(section, ""), words)
+        elif words[1:]:
+            yield from _arguments(_Setting(section, name), words[1:])
+        elif following.parents[-1:] != (text,):  # An item of a list, which opens no block.
+            yield from _arguments(_Setting(section, keys[-1] if keys else ""), words)
+
+
+def _arguments(setting: _Setting, words: list[str]) -> Iterator[tuple[_Setting, str]]:
+    """Yield the words of a value. In a command line, an option names the word that follows it."""
+    for before, word in pairwise(("exec", *words)):
+        if _OPTION.fullmatch(word):
+            yield setting._replace(name=normalized(word).lstrip("-").replace("-", "_")), ""
+        elif _OPTION.fullmatch(before):
+            yield setting._replace(name=normalized(before).lstrip("-").replace("-", "_")), word
+        elif setting.name in _COMMANDS and before == "exec" and word.isalpha():
+            yield setting._replace(name=_PROGRAM), word
         else:
-            yield _Setting(section, name, tuple(values))
+            yield setting, word
 
 
-def _may_select_data(setting: _Setting, other_values: set[str] | None) -> bool:
-    """Judge a setting that only one version has. ``other_values`` are its values in the other version."""
+def _changed_words(now: list[str], then: list[str]) -> Iterator[list[str]]:
+    """Yield the words of both versions for each position at which they differ."""
+    for old, new in zip_longest(now, then):
+        if old != new:
+            yield [word for word in (old, new) if word]
+
+
+def _is_harmless(setting: _Setting, words: list[str]) -> bool:
+    """Check whether exchanging ``words`` is known to leave the data in place."""
     name = setting.name
-    if _HOLDS_NO_DATA.search(f"{setting.section} {name}") and not _ABOUT_DATA.search(name):
+    if name == _PROGRAM or _SECRET.search(name) or _NO_DATA_SETTING.fullmatch(name):
+        return True
+    if any(map(_LOCATION.search, words)):
         return False
-    if other_values is None and _LOCATION.search(name) and not setting.values:
-        return True  # An item of a list.
-    changed = [
-        (word, before)
-        for word, before in zip(setting.values or ("",), (name, *setting.values), strict=False)
-        if other_values is None or word not in other_values
-    ]
-    for word, before in changed:
-        # In a command line, an option names the word that follows it.
-        label = before if before.startswith("--") else name
-        if _SECRET.search(label) or (
-            _HOLDS_NO_DATA.search(label) and not _ABOUT_DATA.search(label)
-        ):
-            continue
-        if _LOCATION.search(word):
-            return True
-        if _is_tuning(before):
-            continue
-        option = word if word.startswith("--") else ""
-        is_about_data = any(map(_suggests_store, (label, setting.section, option)))
-        if is_about_data or not (_PLAIN.fullmatch(word) or _SELECTS_BEHAVIOUR.search(label)):
-            return True
-    return False
+    # One valid version shows the setting's type. The other may be the mistake.
+    is_quantity = any(map(_QUANTITY.fullmatch, words))
+    if _is_tuning(name) and (is_quantity or not words):
+        return True
+    if name.endswith(("log_level", "debug")):
+        return True
+    if _suggests_store(name) or _suggests_store(setting.section):
+        return False
+    is_switch = not words or any(map(_SWITCH.fullmatch, words))
+    return is_quantity or is_switch or bool(_SELECTS_BEHAVIOUR.search(name))
 
 
 def _is_tuning(name: str) -> bool:

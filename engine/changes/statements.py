@@ -29,8 +29,8 @@ class Statement(NamedTuple):
     """An underscore separates the words of a name: ``AuthType Basic`` is ``auth_type basic``."""
 
 
-def statements_of(content: bytes) -> Iterator[Statement]:
-    """Yield the statements outside comments."""
+def statements_of(content: bytes, *, keeps_case: bool = False) -> Iterator[Statement]:
+    """Yield the statements outside comments. With ``keeps_case``, their words stay as written."""
     section, blocks, keys, last = "", list[str](), list[tuple[int, str]](), ""
     for written in content.decode(errors="replace").splitlines():
         if not (line := _COMMENT.sub("", written).strip()):
@@ -46,7 +46,7 @@ def statements_of(content: bytes) -> Iterator[Statement]:
                 blocks.append(last)
             elif piece == "}":
                 del blocks[-1:]
-            elif text := normalized(piece):
+            elif text := _without_punctuation(piece) if keeps_case else normalized(piece):
                 parents = (section, *(it for _, it in keys), *blocks[-MAX_DEPTH:])
                 for start in range(0, len(text), MAX_STATEMENT_CHARS):
                     last = text[start : start + MAX_STATEMENT_CHARS]
@@ -57,7 +57,11 @@ def statements_of(content: bytes) -> Iterator[Statement]:
 
 def normalized(text: str) -> str:
     """Return ``text`` in the form of ``Statement.text``."""
-    return _SEPARATORS.sub(" ", _WORD_BREAK.sub("_", text)).lower().strip().removeprefix("- ")
+    return _without_punctuation(_WORD_BREAK.sub("_", text)).lower()
+
+
+def _without_punctuation(text: str) -> str:
+    return _SEPARATORS.sub(" ", text).strip().removeprefix("- ")
 
 
 def _pieces(line: str) -> list[str]:

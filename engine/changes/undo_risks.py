@@ -47,6 +47,16 @@ _UNIT_RIGHTS = re.compile(
     r"(?:user|group|supplementary_groups|ambient_capabilities|add_capability|add_device|device_allow"
     r"|publish_port|network|podman_args) "
 )
+_QUADLET_GRANTS_NOTHING = re.compile(
+    r"(?:image|exec|entrypoint|environment\w*|health\w+|log\w+|memory|pull|stop\w+|working_dir) "
+)
+_USER_VARIABLE = re.compile(
+    r"(?<![a-z\d])(?:p?[ug]id|(?:user|group)_id|umask|run_as\w*) (?:\d+|root|true|false)\b"
+)
+"""Many images take their user from a variable."""
+_LONG_OPTION = re.compile(
+    r"(?<!\S)--(?!log)[a-z][\w.-]*+(?![= ]\d+[a-zA-Z]{0,3}(?!\S))(?:[= ][^-\s]\S*)?"
+)
 _RUNS_CONTAINER = re.compile(r"\b(?:docker|podman|nerdctl) (?:container )?(?:run|create) ")
 _CONTAINER_OPTION = re.compile(
     r" (?!-e |--env |-m |--memory|--cpu|--health|--log|--stop|--restart)(--?[a-z][\w-]*(?: (?!-)\S+)?)"
@@ -197,16 +207,25 @@ def risk_warning(risk: str) -> str:
     return f"{reason[0].upper()}{reason[1:]}. {consequence}".rstrip()
 
 
+def granting_options(command: Iterable[str]) -> list[str]:
+    """Return the long options of a container's command, except those that set a quantity or the log."""
+    return _LONG_OPTION.findall(" ".join(command))
+
+
 def _rights_in(part: Part | None) -> set[str]:
-    """Return what a unit says about the user of its service, and the options of a container that it runs."""
-    if part is None or part.kind is not ChangeKind.UNIT:
+    """Return what a part says about the user of its service, and the options of a container that it runs."""
+    if part is None or part.kind not in (*_KINDS_WITH_RULES, ChangeKind.KUBERNETES):
         return set()
     found: set[str] = set()
-    for statement in statements_of(part.content.replace(b"\\\n", b" ")):
-        if _UNIT_RIGHTS.match(statement.text):
-            found.add(statement.text)
-        elif _RUNS_CONTAINER.search(statement.text):
-            found.update(_CONTAINER_OPTION.findall(statement.text))
+    for parents, text in statements_of(part.content.replace(b"\\\n", b" ")):
+        found.update(_USER_VARIABLE.findall(text))
+        if part.kind is not ChangeKind.UNIT:
+            continue
+        is_quadlet = parents[:1] in (("container",), ("pod",))
+        if _UNIT_RIGHTS.match(text) or (is_quadlet and not _QUADLET_GRANTS_NOTHING.match(text)):
+            found.add(text)
+        elif _RUNS_CONTAINER.search(text):
+            found.update(_CONTAINER_OPTION.findall(text))
     return found
 
 

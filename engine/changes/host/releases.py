@@ -28,7 +28,7 @@ _SCHEMA_STATEMENT = re.compile(SCHEMA_STATEMENT, re.IGNORECASE)
 _MIGRATION = re.compile(
     r"(?i)(?:^|/)(?:migrations?|migrate|alembic/versions|db/changelog|flyway|liquibase)/"
     r"(?:.*/)?(?!__init__\.)[^/.][^/]*\.(?:sql|py|rb|php|[cm]?[jt]s|exs|go|java|cs|xml|ya?ml)$"
-    r"|(?:^|/)V\d[\d._]*__[^/]+\.sql$|\.up\.sql$"
+    r"|(?:^|/)V\d[\d._]*__[^/]+\.sql$|\.up\.sql$|\.prisma$|(?:^|/)(?:schema\.(?:rb|sql)|structure\.sql)$"
 )
 
 

@@ -6,12 +6,13 @@ Docker has too many of them to list, so every setting counts unless it is known 
 import re
 from typing import Any
 
+from engine.changes.undo_risks import granting_options
 from engine.integrations.docker.spec import Definition
 
 _GRANTS_NOTHING = re.compile(
     r"Cmd|Entrypoint|WorkingDir|Healthcheck|Stop\w+|Hostname|Domainname|Tty|OpenStdin|StdinOnce"
     r"|ExposedPorts|RestartPolicy|LogConfig|Init|ShmSize|Ulimits|PidsLimit|Oom\w+|(?:Kernel)?Memory\w*"
-    r"|Cpu\w+|NanoCpus|Blkio\w+|Tmpfs"
+    r"|Cpu\w+|NanoCpus|Blkio\w+"
 )
 _DESCRIPTIVE_LABEL = re.compile(
     r"org\.(?:opencontainers|label-schema)\.|(?:.*[._-])?(?:version|revision|commit|description|maintainer)$"
@@ -32,11 +33,23 @@ def rights_of(definition: Definition) -> dict[str, Any]:
     found["Mounts"] = sorted(
         mount["Target"] for mount in found.get("Mounts", ()) if mount.get("ReadOnly")
     )
-    published = (each for port in found.get("PortBindings", {}).values() for each in port or ())
-    found["PortBindings"] = sorted(map(_audience, published))
+    found["PortBindings"] = sorted(
+        _audience(inner_port, binding)
+        for inner_port, bindings in found.get("PortBindings", {}).items()
+        for binding in bindings or ()
+    )
+    found["Tmpfs"] = {
+        path: [option for option in options.split(",") if option and not option.startswith("size=")]
+        for path, options in found.get("Tmpfs", {}).items()
+    }
+    found["Cmd"] = granting_options(
+        word for name in ("Entrypoint", "Cmd") for word in settings.get(name) or ()
+    )
     return found
 
 
-def _audience(binding: dict[str, str]) -> str:
+def _audience(inner_port: str, binding: dict[str, str]) -> str:
     address = binding.get("HostIp") or "0.0.0.0"  # noqa: S104 - Docker's default.
-    return "loopback" if address.startswith(_LOOPBACK) else f"{address}:{binding.get('HostPort')}"
+    if address.startswith(_LOOPBACK):
+        return "loopback"
+    return f"{address}:{binding.get('HostPort')}:{inner_port}"

@@ -3,6 +3,7 @@
 import pytest
 
 from engine.changes.data_settings import NamedDatabase, named_database
+from engine.changes.host.releases import is_migration
 from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.host.trees import compare_releases
 from engine.changes.undo_risks import (
@@ -40,6 +41,22 @@ def risks(name, saved, current):
         (".env", "RAILS_ENV=staging", "RAILS_ENV=production"),
         (".env", "ABLAGE=/mnt/a", "ABLAGE=/mnt/b"),
         (".env", "LEADS=leads_v1", "LEADS=leads_v2"),
+        (".env", "TNS_ALIAS=east", "TNS_ALIAS=west"),
+        (".env", "NFS_EXPORT=scans", "NFS_EXPORT=faxes"),
+        (".env", "HEALTH_PLANS_URL=https://a.test", "HEALTH_PLANS_URL=https://b.test"),
+        (".env", "RBD_POOL=slow", "RBD_POOL=quick"),
+        (".env", "STORE_IN_MEMORY=yes", "STORE_IN_MEMORY=no"),
+        (".env", "DB_HOST=a\nDB_HOST=b", "DB_HOST=b\nDB_HOST=a"),
+        (".env", "SCANS=/mnt/Scans", "SCANS=/mnt/scans"),
+        ("crm.yml", "schema: Leads", "schema: leads"),
+        ("crm.yml", "ring:\n- east", "ring:\n- west"),
+        ("server.properties", "log.dirs=/a", "log.dirs=/b"),
+        (
+            "crm.service",
+            "ExecStart=/bin/crm --in /a --out /b",
+            "ExecStart=/bin/crm --in /b --out /a",
+        ),
+        ("crm.service", "ExecStart=/bin/crm east", "ExecStart=/bin/crm west"),
         (".env", "LOG_DB=a", "LOG_DB=b"),
         (".env", "WORKER_DB=1", "WORKER_DB=2"),
         (".env", "POOL_PORT=6432", "POOL_PORT=6433"),
@@ -73,6 +90,9 @@ def test_an_edit_that_may_move_the_data_is_undone_only_with_approval(name, saved
         ("my.cnf", "[mysqld]\nmax_connections = 90", "[mysqld]\nmax_connections = 9"),
         (".env", "DB_TIMEOUT_MS=900", "DB_TIMEOUT_MS=9"),
         (".env", "CURRENCY=EUR", "CURRENCY=XXX"),
+        (".env", "DB=sqlite:///a.db\nBATCH_SIZE=5", "DB=sqlite:///a.db\nBATCH_SIZE=five"),
+        (".env", "LOG_LEVEL=info\nA=x", "A=x\nLOG_LEVEL=trace"),
+        ("crm.service", "Restart=always", "Restart=on-failure"),
         (".env", "PORT=8000", "PORT=800"),
         (".env", "TIMEOUT=30s", "TIMEOUT=3O"),
         (".env", "", "NEW_CHECKOUT=true"),
@@ -92,6 +112,9 @@ def test_an_edit_of_a_quantity_a_switch_or_a_route_has_no_risk(name, saved, curr
     ("saved", "current"),
     [
         ("User=deploy", "User=crm"),
+        ("[Container]", "[Container]\nDropCapability=all"),
+        ("[Container]", "[Container]\nKeyOfALaterPodman=1"),
+        ("Environment=PGID=0", "Environment=PGID=33"),
         ("AmbientCapabilities=CAP_NET_ADMIN", ""),
         ("ExecStart=podman run crm", "ExecStart=podman run \\\n  --user 1000 crm"),
     ],
@@ -124,6 +147,9 @@ def published(address, port, inner="80/tcp"):
         (container(host={"NetworkMode": "host"}), container(host={"NetworkMode": "bridge"})),
         (container(networks=("back", "front")), container(networks=("back",))),
         (container(), container({"Labels": {"traefik.enable": "false"}})),
+        (container(host=published("", "80", "22/tcp")), container(host=published("", "80"))),
+        (container(host={"Tmpfs": {"/t": "exec"}}), container(host={"Tmpfs": {"/t": "noexec"}})),
+        (container({"Cmd": ["web", "--open=true"]}), container({"Cmd": ["web", "--open=false"]})),
         (container(host={"GroupAdd": ["docker"]}), container()),
         (container(host={"SettingOfALaterDocker": True}), container()),
     ],
@@ -137,7 +163,11 @@ def test_a_containers_setting_is_a_right_unless_it_is_known_to_grant_nothing(sav
     [
         (container({"Cmd": ["serve", "-d", "/www"]}), container({"Cmd": ["srve", "-d", "/www"]})),
         (container(), container(host={"Memory": 6 << 20, "MemorySwap": 12 << 20})),
-        (container(host=published("", "80")), container(host=published("", "80", "81/tcp"))),
+        (
+            container({"Cmd": ["sh", "-c", "mkdir /w; exec web -p 80 -h /w"]}),
+            container({"Cmd": ["sh", "-c", "mkdir /w; exec wbe -p 80 -h /w"]}),
+        ),
+        (container({"Cmd": ["web", "--workers=4"]}), container({"Cmd": ["web", "--workers=0"]})),
         (container(), container({"Healthcheck": {"Test": ["CMD", "curl", "http://a/b"]}})),
         (container(), container({"Labels": {"app.version": "2"}})),
     ],
@@ -163,6 +193,8 @@ def with_claim(claim, image="crm:1"):
 def test_a_pods_rights_volumes_and_stored_data_are_risks():
     assert RIGHTS in risks_between(pod(), pod(securityContext={"runAsUser": 1000}))
     assert RIGHTS in risks_between(pod({"hostNetwork": True}), pod())
+    assert RIGHTS in risks_between(pod(), pod({"automountServiceAccountToken": False}))
+    assert RIGHTS in risks_between(pod(args=["--anonymous"]), pod())
     assert MOUNTS in risks_between(with_claim("old"), with_claim("new"))
     assert risks_between(with_claim("a"), with_claim("a", "crm:2")) == {POSSIBLE_MIGRATION}
     assert not risks_between(pod(), pod(image="crm:2", resources={"limits": {"memory": "8Mi"}}))
@@ -183,7 +215,14 @@ def test_a_service_that_was_taken_off_the_internet_stays_there():
         ("LEADS=/srv/leads.db", NamedDatabase.FILE),
         ("STORE=postgresql+psycopg://db.test/crm", NamedDatabase.SERVER),
         ("WORDPRESS_DB_HOST=db", NamedDatabase.SERVER),
-        ("# DB_HOST=db\nREDIS_URL=redis://cache:6379", NamedDatabase.NONE),
+        ("DB_CONNECTION=sqlite", NamedDatabase.FILE),
+        ("DATABASE_DIR=/srv/leads", NamedDatabase.FILE),
+        ("MAIN=Server=one;Database=crm", NamedDatabase.SERVER),
+        ("adapter: trilogy", NamedDatabase.SERVER),
+        ("MAIN=jdbc:h2:tcp://one/crm", NamedDatabase.SERVER),
+        ("MAIN=cockroachdb://one/crm", NamedDatabase.SERVER),
+        ("CLICKHOUSE_URL=http://one", NamedDatabase.SERVER),
+        ("# DB_HOST=db\nREDIS_URL=redis://cache:6379\nREDIS_DB=1\nID=7db3", NamedDatabase.NONE),
     ],
 )
 def test_the_settings_show_whether_a_release_has_a_schema_to_migrate(text, database):
@@ -198,3 +237,12 @@ def test_a_release_with_a_new_schema_statement_in_its_code_has_a_migration(tmp_p
         (tmp_path / str(number) / "main.py").write_text(text)
     found = [compare_releases(f"{tmp_path}/0", f"{tmp_path}/{number}")[1] for number in (1, 2)]
     assert found == [False, True]
+
+
+@pytest.mark.parametrize("path", ["prisma/schema.prisma", "db/schema.rb", "db/structure.sql"])
+def test_a_declared_schema_counts_as_a_migration(path):
+    assert is_migration(path)
+
+
+def test_the_user_that_an_image_takes_from_a_variable_is_a_right():
+    assert RIGHTS in risks(".env", "PUID=0", "PUID=911")

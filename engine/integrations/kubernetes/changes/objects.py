@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from engine.changes.observer import ContentFormat, Part
-from engine.changes.undo_risks import MOUNTS, POSSIBLE_MIGRATION, RIGHTS
+from engine.changes.undo_risks import MOUNTS, POSSIBLE_MIGRATION, RIGHTS, granting_options
 from engine.core.types import ChangeKind
 from engine.integrations.kubernetes.diagnosis.state import unix_ms
 from engine.integrations.kubernetes.patches import OWN_FIELD_MANAGER
@@ -194,12 +194,17 @@ def _pod_rights(workload: RawObject) -> list[object]:
         host_ports = [
             port["hostPort"] for port in container.get("ports") or () if "hostPort" in port
         ]
-        found += (_rights(container), host_ports)
+        command = (word for name in ("command", "args") for word in container.get(name) or ())
+        found += (_rights(container), host_ports, granting_options(map(str, command)))
     return found
 
 
 def _rights(spec: RawObject) -> RawObject:
-    return {name: value for name, value in spec.items() if value and name not in _GRANTS_NOTHING}
+    return {
+        name: value
+        for name, value in spec.items()
+        if (value or value is False) and name not in _GRANTS_NOTHING
+    }
 
 
 def _reach(raw: RawObject) -> str:
