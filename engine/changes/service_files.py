@@ -29,6 +29,11 @@ def service_files(service: str, parts: Iterable[Part]) -> ServiceFiles | None:
     return ServiceFiles(
         certificates=tuple(dict.fromkeys(certificates)),
         unloaded=tuple(it.name for it in others if not it.is_loaded),
+        loaded=tuple(
+            (part.name, part.content)
+            for part in others
+            if part.is_loaded and part.kind is ChangeKind.CONFIG
+        ),
         validate=tuple(json.loads(test)),
         validated=tuple(it.name for it in others if it.restore.get("validate") == test),
         chosen_by=tuple(

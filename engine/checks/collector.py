@@ -64,6 +64,8 @@ class ServiceFiles(msgspec.Struct, frozen=True, kw_only=True):
     """The paths of certificates and keys, as the service's processes see them."""
     unloaded: tuple[str, ...] = ()
     """The changed files, other than certificates, that a reload would activate."""
+    loaded: tuple[tuple[str, bytes], ...] = ()
+    """The path and content of each configuration file that the service runs with."""
     validate: tuple[str, ...] = ()
     """The command that tests the configuration of a service on the host."""
     revision: int = 0
@@ -133,6 +135,8 @@ class CollectorResult(msgspec.Struct, frozen=True):
     servers: tuple[ProxyServer, ...] = ()
     empty_reason: str = ""
     """Why there was nothing to check, in a few words."""
+    tested: tuple[str, ...] = ()
+    """The services that the run has covered, if it cannot cover all."""
     delayed: tuple[DelayedTraffic, ...] = ()
     work: tuple[WorkHealth, ...] = ()
 

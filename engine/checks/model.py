@@ -298,6 +298,8 @@ class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """The parts of ``error``. A node of an earlier release sends none."""
     subject: str = ""
     """The name of the only object that the collector checks, if there is one."""
+    tested: tuple[str, ...] = ()
+    """The services that the last run has covered, if the collector cannot cover all."""
 
     def because(self, limitation: Limitation) -> "CollectorStatus":
         """Return this status with ``limitation`` as the reason why its checks cannot run."""

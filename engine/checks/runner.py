@@ -89,6 +89,7 @@ class CheckScheduler:
         """Returns what the fleet's other machines have announced."""
         self.accepted: Callable[[], frozenset[Acceptance]] = frozenset[Acceptance]
         self._probe_requests = 0
+        self._tested: dict[str, tuple[str, ...]] = {}
         self._has_first_run = asyncio.Event()
         self.on_change: Callable[[], None] = lambda: None
         """Called when a finding appears, disappears or changes its severity."""
@@ -98,8 +99,12 @@ class CheckScheduler:
         """The latest results of all collectors."""
         report = self._builder.report(self._clock.unix_ms())
         statuses = (
-            replace(it, empty_reason=why) if (why := self._empty.get(it.name)) else it
-            for it in report.collectors
+            replace(
+                status,
+                empty_reason=self._empty.get(status.name) or status.empty_reason,
+                tested=self._tested.get(status.name, ()),
+            )
+            for status in report.collectors
         )
         return replace(report, collectors=(*statuses, *self._missing))
 
@@ -259,6 +264,7 @@ class CheckScheduler:
                     return
             result = await run
             self._empty[collector.name] = result.empty_reason
+            self._tested[collector.name] = result.tested
             parts = tuple(replace(it, part_of=collector.name) for it in result.unavailable)
             self._builder.record(
                 collector, replace(result, unavailable=parts), self._clock.unix_ms()

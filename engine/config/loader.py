@@ -438,7 +438,7 @@ def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
     if objection:
         raise Malformed(f"{path}: {file.as_written(objection)}")
     if settings.policy:
-        return settings, manifest, read_rules(path.parent / settings.policy)
+        return settings, manifest, read_rules(path.parent / settings.policy, Policy.ASK)
     automation, handover = (
         settings.automation or automation_for(Policy.ASK),
         settings.handover or EscalationConfig(),
@@ -456,7 +456,7 @@ def read_policy(path: Path) -> Rules:
         keys = set(read_toml(path))
     except (OSError, Malformed):
         keys = set()
-    return read_settings(path)[2] if keys & {"fleet", "service"} else read_rules(path)
+    return read_settings(path)[2] if keys & {"fleet", "service"} else read_rules(path, Policy.ASK)
 
 
 def _parse(path: Path) -> tuple[EngineSettings, Manifest | None, AliasedToml]:

@@ -75,3 +75,5 @@ class ObservedState(msgspec.Struct, frozen=True):
     """The state of the newest container's own health check."""
     crashes_ms: tuple[int, ...] = ()
     """When the last processes crashed, oldest first, if the orchestrator has kept that."""
+    stops_first: bool = True
+    """False if a restart is a rolling replacement, which keeps an old instance until a new one is ready."""

@@ -65,7 +65,25 @@ def _may_take_unseen_jobs(service: ServiceName, fault: FaultKind, window: Slidin
     if callees_of(service, window, _BROKER_PORTS) - read:
         return True
     sites = window.checks.sites.values()
+    may_be_job, has_source = (
+        fault in (FaultKind.LEAK, FaultKind.USED_UP),
+        bool(callees_of(service, window)),
+    )
     if manifest.is_server(service) or any(service in (site.proxy, *site.callees) for site in sites):
-        return False
+        # A worker can have a health check or a route too.
+        return may_be_job and has_source and not _has_counted_requests(service, window)
     # Nothing is known to send it requests, so what it holds or waits for may belong to a job.
-    return fault in (FaultKind.LEAK, FaultKind.USED_UP) or bool(callees_of(service, window))
+    return may_be_job or has_source
+
+
+def _has_counted_requests(service: ServiceName, window: SlidingWindow) -> bool:
+    """Check whether an access log or the service's own metrics have counted requests to it."""
+    requests, _ = window.served(service, 0) or (0, 0)
+    proxies = {site.proxy for site in window.checks.sites.values() if service in site.callees}
+    for node in {spec.place for spec in window.manifest.service}:
+        report = window.checks.last_report(node)
+        for totals in report.traffic if report else ():
+            is_routed = totals.service in proxies and not totals.upstream
+            if is_routed or service in (totals.service, totals.upstream):
+                requests += totals.requests
+    return requests > 0

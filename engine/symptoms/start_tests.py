@@ -1,9 +1,17 @@
 """Tells whether the running services that a plan restarts are known to start again. No I/O."""
 
-from engine.checks.host.starts import StartProblem, start_problem_in
+from engine.checks.datastores.connections import CONNECTION_LEAK, CONNECTIONS, POOL_EXHAUSTED
+from engine.checks.host.starts import NO_RESULT, StartOutcome, StartProblem, start_problem_in
+from engine.checks.synthetic.certificates import EXPIRED
 from engine.consensus.cluster.action_guards import stops_process
 from engine.core.types import RemediationPlan, Repair, RevertChange, RollBack, ServiceName
+from engine.symptoms.call_graph import callees_of
 from engine.telemetry.sliding_window import SlidingWindow
+
+REFUSAL_MS = 300_000
+"""A logged refusal of this age still casts doubt on a new session."""
+_REFUSES_SESSIONS = frozenset({CONNECTIONS.id, POOL_EXHAUSTED.id, EXPIRED.id, "walk.login"})
+_LOGGED_REFUSALS = frozenset({"credential-refused", "certificate-expired"})
 
 
 def is_down(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
@@ -13,11 +21,38 @@ def is_down(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
 
 def start_problem(service: ServiceName, window: SlidingWindow, now_ms: int) -> StartProblem | None:
     """Return why a running service is not known to start again, or None."""
-    spec = window.manifest.spec(service)
-    report = window.checks.last_report(spec.place) if spec else None
-    if report is None or is_down(service, window, now_ms):
+    if is_down(service, window, now_ms):
         return None
-    return start_problem_in(report, service)
+    spec, status = window.manifest.spec(service), window.status(service)
+    report = window.checks.last_report(spec.place) if spec else None
+    needs_test = status is not None and status.alive and status.stops_first
+    if report is None:
+        return NO_RESULT if needs_test else None
+    problem = start_problem_in(report, service, needs_test=needs_test)
+    return problem or _refused_session(service, window, now_ms)
+
+
+def _refused_session(
+    service: ServiceName, window: SlidingWindow, now_ms: int
+) -> StartProblem | None:
+    """Return a sign that a dependency refuses a new session, although it accepts a TCP connection."""
+    logged = window.logs(service, now_ms - REFUSAL_MS, now_ms)
+    if any(lines.cause in _LOGGED_REFUSALS for lines in logged):
+        return StartProblem(StartOutcome.UNTESTED, "it has logged a refused login or certificate")
+    findings = window.checks.critical(now_ms)
+    own = {finding.check.id for finding in findings if finding.service == service}
+    # The restart of the service that holds the connections frees them.
+    freed = {CONNECTIONS.id, POOL_EXHAUSTED.id} if CONNECTION_LEAK.id in own else set[str]()
+    calls = (call for call in window.manifest.call if call.caller == service)
+    callees = callees_of(service, window) | {
+        call.callee for call in calls if call.known_by != "guess"
+    }
+    for finding in findings:
+        if finding.service in callees and finding.check.id in _REFUSES_SESSIONS - freed:
+            return StartProblem(
+                StartOutcome.UNTESTED, f"{finding.service} may refuse a new session"
+            )
+    return None
 
 
 def start_problems(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> list[StartProblem]:

@@ -51,6 +51,9 @@ class StartProblem(NamedTuple):
         return self.outcome not in (StartOutcome.UNTESTED, StartOutcome.PENDING)
 
 
+NO_RESULT = StartProblem(StartOutcome.UNTESTED, "the test of its start has no result")
+
+
 def start_finding(service: str, problem: StartProblem) -> CheckFinding:
     """Return the finding that tells the agents about ``problem``."""
     verb = "would fail" if problem.is_certain else "may fail"
@@ -64,18 +67,20 @@ def start_finding(service: str, problem: StartProblem) -> CheckFinding:
     )
 
 
-def start_problem_in(report: CheckReport, service: str) -> StartProblem | None:
-    """Return the result for ``service``, or None if it has passed or the engine's own checks are off."""
+def start_problem_in(report: CheckReport, service: str, *, needs_test: bool) -> StartProblem | None:
+    """Return the result for ``service``. None means that it has passed, or has no test and needs none."""
     status = next((each for each in report.collectors if START.id in each.checks), None)
-    if status is None and not report.node:
+    if status is None and not (report.node or needs_test):
         return None
     # A node of an earlier release has no such test.
     if status is None or status.error or len(report.findings) >= MAX_FINDINGS:
-        return StartProblem(StartOutcome.UNTESTED, "the test of its start has no result")
+        return NO_RESULT
     if status.empty_reason or report.at_ms - status.ran_ms > CURRENT_MS:
         return StartProblem(StartOutcome.PENDING)
     for finding in report.findings:
         if (finding.check, finding.service) == (START.id, service):
             outcome = next((each for each in StartOutcome if each == finding.object.kind), None)
             return StartProblem(outcome or StartOutcome.UNTESTED, "".join(finding.details[:1]))
+    if needs_test and service not in status.tested:
+        return StartProblem(StartOutcome.UNTESTED, "it has no process here to test its start with")
     return None

@@ -578,6 +578,8 @@ class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A release that is rolling out next to the live one but does not serve traffic yet."""
     replicas: Annotated[tuple[ReplicaStatus, ...], msgspec.Meta(max_length=MAX_REPLICAS)] = ()
     """The state of each container of a Compose service that has several."""
+    stops_first: bool = False
+    """Whether the orchestrator ends the running instance before a new one is ready."""
 
     def dial(self, knob: RuntimeParameterKind, about: str = "") -> RuntimeParameter | None:
         """Return the service's runtime parameter of the given kind, or None if the service has none."""

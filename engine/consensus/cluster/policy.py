@@ -199,8 +199,8 @@ def decode_rules(data: bytes) -> Rules:
     return rules
 
 
-def read_rules(path: Path) -> Rules:
-    """Read the policy rules from a TOML file.
+def read_rules(path: Path, default_mode: Policy | None = None) -> Rules:
+    """Read the policy rules from a TOML file. ``default_mode`` applies if it has no ``[automation]``.
 
     Raises:
         Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
@@ -210,11 +210,14 @@ def read_rules(path: Path) -> Rules:
     except OSError as error:
         raise Malformed(f"{path}: cannot read the policy: {error.strerror}") from None
     try:
-        return msgspec.convert(file.tables, Rules)
+        rules = msgspec.convert(file.tables, Rules)
     except msgspec.ValidationError as error:
         raise Malformed(
             f"{path}: {file.as_written(error)}; modes are observe, ask and auto"
         ) from None
+    if default_mode is None or "automation" in file.tables:
+        return rules
+    return msgspec.structs.replace(rules, automation=automation_for(default_mode))
 
 
 def write_rules(rules: Rules, path: Path) -> None:

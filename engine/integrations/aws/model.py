@@ -208,6 +208,8 @@ class Rollout(msgspec.Struct, frozen=True, kw_only=True):
     is_running: bool = False
     is_held: bool = False
     """Whether AWS or a deployment tool is at work, so that no fix may run."""
+    stops_first: bool = False
+    """Whether a deployment may stop all tasks before a new one is healthy."""
 
 
 class Resource(msgspec.Struct, frozen=True, kw_only=True):

@@ -68,6 +68,7 @@ def state_of(survey: Survey, key: Key) -> ObservedState | StateUnavailableError:
         may_take_ms=START_MS,
         hold=ActionHold.DEPLOYMENT if rollout.is_held else ActionHold.NONE,
         each_replica=_replicas(survey, resource),
+        stops_first=rollout.stops_first,
     )
 
 

@@ -247,6 +247,7 @@ def state_from_kubernetes(rollout: Rollout, usual_ms: int = 0) -> ObservedState:
         ),
         speaks=choose_log_pod(rollout.pods),
         coming=_pending_release(rollout, live),
+        stops_first=rollout.deployment.spec.stops_first,
     )
 
 

@@ -10,12 +10,14 @@ import msgspec
 
 from engine.integrations.kubernetes.diagnosis.state import (
     REVISION,
+    STOP_FIRST,
     Deployment,
     Metadata,
     OwnerReference,
     Pod,
     ReplicaSet,
     Spec,
+    Strategy,
     Template,
     WorkloadStatus,
 )
@@ -34,12 +36,6 @@ __all__ = [
 KINDS = ("StatefulSet", "DaemonSet", "ReplicationController")
 REVISION_HASH_LABEL = "controller-revision-hash"
 """The pod label that identifies the pod's revision."""
-
-
-class Strategy(msgspec.Struct, frozen=True):
-    """The strategy by which a workload replaces its pods."""
-
-    type: str = "RollingUpdate"
 
 
 class ControllerSpec(msgspec.Struct, frozen=True, rename="camel"):
@@ -165,7 +161,7 @@ def _normalize_workload(
         )
     workload = Deployment(
         it.metadata,
-        Spec(it.wanted, template=it.spec.template),
+        Spec(it.wanted, template=it.spec.template, strategy=STOP_FIRST),
         WorkloadStatus(it.status.observed_generation, sum(pod.serves for pod in made)),
     )
     by_hand = it.spec.update_strategy.type == "OnDelete"
@@ -177,7 +173,7 @@ def _normalize_replication_controller(
 ) -> NormalizedWorkload:
     """Represent a ReplicationController as a Deployment that has a single revision."""
     own = tuple(one for one in pods if one.metadata.belongs_to(it.metadata.uid))
-    spec = Spec(it.spec.replicas, template=it.spec.template)
+    spec = Spec(it.spec.replicas, template=it.spec.template, strategy=STOP_FIRST)
     status = WorkloadStatus(it.status.observed_generation, sum(one.serves for one in own))
     release = ReplicaSet(it.metadata, spec, status)
     return NormalizedWorkload(Deployment(it.metadata, spec, status), (release,), own, by_hand=True)

@@ -364,6 +364,7 @@ class ServiceStateReader:
             dials=seen.dials,
             coming=seen.coming,
             replicas=seen.each_replica,
+            stops_first=seen.stops_first,
         )
 
     def _notice_unsteady(self, service: str, before: KnownInstance, now: KnownInstance) -> None:

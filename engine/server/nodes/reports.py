@@ -70,6 +70,9 @@ Nodes are upgraded before the engine, and an older engine rejects a status with 
 """
 STATUS_WITH_HEALTH = 126
 """The number of a further such frame, which also has the health of containers."""
+STATUS_WITH_RESTARTS = 125
+"""The number of a further such frame, which also says whether a restart stops a service first."""
+_FULLER_STATUSES = (STATUS_WITH_REPLICAS, STATUS_WITH_HEALTH, STATUS_WITH_RESTARTS)
 MAX_REPORT_ITEMS = 4_096
 """Maximum number of observations, of samples, and of spans in one report."""
 JUMP_MS = 2_000
@@ -105,6 +108,8 @@ def _frames(seen: Observation) -> Iterator[tuple[int, bytes]]:
         return
     plain = msgspec.msgpack.decode(encode(seen))
     services = plain["status"]["services"]
+    stops_first = [service.pop("stops_first") for service in services]
+    with_health = msgspec.msgpack.encode(plain)
     health = [(it["life"] or {}).pop("health", "") for it in services]
     with_replicas = msgspec.msgpack.encode(plain)
     replicas = [it.pop("replicas") for it in services]
@@ -112,7 +117,9 @@ def _frames(seen: Observation) -> Iterator[tuple[int, bytes]]:
     if any(replicas):
         yield STATUS_WITH_REPLICAS, with_replicas
     if any(health):
-        yield STATUS_WITH_HEALTH, encode(seen)
+        yield STATUS_WITH_HEALTH, with_health
+    if any(stops_first):
+        yield STATUS_WITH_RESTARTS, encode(seen)
 
 
 def signed_report(report: NodeTelemetryReport, signer: Signer) -> bytes:
@@ -247,10 +254,8 @@ def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation
 
 def _observations(frames: Sequence[tuple[int, bytes]]) -> Iterator[Observation]:
     for at, (number, data) in enumerate(frames):
-        following = frames[at + 1 : at + 3] if number == _NUMBER[StatusObservation] else ()
-        fuller = list(
-            takewhile(lambda it: it[0] in (STATUS_WITH_REPLICAS, STATUS_WITH_HEALTH), following)
-        )
+        following = frames[at + 1 : at + 4] if number == _NUMBER[StatusObservation] else ()
+        fuller = list(takewhile(lambda it: it[0] in _FULLER_STATUSES, following))
         if 0 <= number < len(KINDS):  # Skip types added by later releases.
             try:
                 yield _readers[number](fuller[-1][1] if fuller else data)

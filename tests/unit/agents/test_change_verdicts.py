@@ -3,7 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.model import Change, EarlierSecrets, route_digest
+from engine.changes.model import Change, EarlierSecrets, UndoStep, route_digest
+from engine.changes.undo_risks import ALARM_ONLY, IN_PLACE
 from engine.changes.verdicts.blame import blamed_changes
 from engine.changes.verdicts.ids import Metric, Reason
 from engine.checks.host.leaks import LEAK
@@ -813,3 +814,25 @@ def test_a_restart_with_new_settings_is_judged_apart_from_code_that_has_worked(l
     site.execute()
     assert blamed(site) == [change.id]
     assert [it.restored for it in site.reverted] == [change.record.old]
+
+
+@pytest.mark.parametrize("logs_errors", [False, True])
+def test_a_slowdown_may_be_a_coincidence_unless_the_service_logs_errors(logs_errors):
+    site = DeployedSite()
+    site.deploy(answers(200, took_ms=4_000))
+    if logs_errors:
+        site.errors[WEB] = ("the template cache is off", "")
+    site.run_until(lambda: undos(site), 200)
+    assert (ALARM_ONLY in undos(site)[0].risks) is not logs_errors
+
+
+@pytest.mark.parametrize("has_restarted", [False, True])
+def test_a_deployment_in_place_may_be_unfinished_until_its_restart(has_restarted):
+    site = DeployedSite()
+    change = site.change()
+    site.changes[-1] = replace(change, undo_step=UndoStep(text="reset", is_in_place=True))
+    if has_restarted:
+        site.load(WEB, works)
+    site.traffic.respond = answers(500)
+    site.run_until(lambda: undos(site), 200)
+    assert (IN_PLACE in undos(site)[0].risks) is not has_restarted

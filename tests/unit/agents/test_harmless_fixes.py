@@ -44,7 +44,8 @@ class MappedSite(Site):
     """A ``Site`` with a map, and with a test of the starts that may be resting."""
 
     system_map: SystemMap | None = None
-    is_resting = False
+    is_resting = stops_first = False
+    tested = ()
 
     def __init__(self):
         super().__init__(checks={**CHECKS, CONNECTIONS.id: CONNECTIONS})
@@ -61,8 +62,16 @@ class MappedSite(Site):
         *others, checks = super()._observe()
         assert isinstance(checks, ChecksObservation)
         status = replace(checks.report.collectors[0], empty_reason="resting" * self.is_resting)
+        status = replace(status, tested=self.tested)
+        if self.stops_first:
+            status = replace(status, checks=(*status.checks, START.id))
         report = replace(checks.report, system_map=self.system_map, collectors=(status,))
         return [*others, ChecksObservation(self.now_ms, report)]
+
+    def _status(self):
+        status = super()._status()
+        services = (replace(each, stops_first=self.stops_first) for each in status.services)
+        return replace(status, services=tuple(services))
 
     def exhaust_web(self):
         self.find(CONNECTIONS, WEB)
@@ -123,6 +132,33 @@ def test_an_untested_restart_asks_and_is_withdrawn_when_the_test_fails(site):
     site.findings[START.id] = start_finding(WEB, StartProblem(StartOutcome.DEPENDENCY))
     site.run(3)
     assert site.incidents[-1].status is not IncidentStatus.AWAITING_APPROVAL
+
+
+def test_a_service_that_was_not_tested_asks_unless_it_is_replaced_gradually_or_is_down(site):
+    assert not site.harm(restart(WEB))
+    site.stops_first = True
+    site.run(1)
+    assert site.harm(restart(WEB)) == {"may-not-start"}
+    site.tested = (WEB,)
+    site.kill(WIKI)
+    site.run(3)
+    assert not site.harm(restart(WEB))
+    assert not site.harm(restart(WIKI))
+
+
+def test_a_restart_asks_while_a_dependency_would_refuse_its_session(site):
+    site.find(CHECKS["datastore.connections"], DB)
+    site.run(1)
+    assert site.harm(restart(WEB)) == {"may-not-start"}
+    assert not site.harm(restart(WIKI))
+
+
+def test_the_growth_of_a_server_without_counted_requests_may_be_a_job(site):
+    site.calls(WEB, 5432)
+    assert not site.harm(restart(WEB), FaultKind.LEAK)
+    site.requests_per_s, site._totals = 0, replace(site._totals, requests=0)
+    site.run(1)
+    assert site.harm(restart(WEB), FaultKind.LEAK) == {"holds-job"}
 
 
 def test_a_dead_process_has_nothing_to_lose(site):

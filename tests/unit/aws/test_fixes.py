@@ -109,6 +109,48 @@ async def test_an_undo_is_refused(connected, undo, event, reason):
     assert not connected.writes
 
 
+async def test_an_undo_is_refused_while_the_root_of_its_stack_is_updated(
+    connected, undo, monkeypatch
+):
+    respond = connected.respond
+
+    def with_root(operation, request):
+        response = respond(operation, request)
+        if operation.endswith(":DescribeStacks"):
+            root = {"StackName": "all", "StackStatus": "UPDATE_IN_PROGRESS"}
+            response["Stacks"][0] |= root if request["StackName"] == "all" else {"RootId": "all"}
+        return response
+
+    monkeypatch.setattr(connected, "respond", with_root)
+
+    with pytest.raises(ActionRefusedError, match="changing the stack all"):
+        await undo()
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_harmless"),
+    [
+        ({"memory": 64, "stopTimeout": 5}, True),
+        ({"user": "1000"}, False),
+        ({"mountPoints": [{"sourceVolume": "files", "containerPath": "/f"}]}, False),
+    ],
+)
+def test_a_containers_field_needs_approval_unless_it_is_known_as_harmless(
+    account, fields, is_harmless
+):
+    saved = part(account)
+    account.container = fields
+
+    assert (part(account).fingerprints == saved.fingerprints) is is_harmless
+
+
+@pytest.mark.parametrize(("percent", "stops_first"), [(100, False), (0, True)])
+def test_a_service_without_a_healthy_minimum_is_stopped_first(account, percent, stops_first):
+    account.service.setdefault("deploymentConfiguration", {})["minimumHealthyPercent"] = percent
+
+    assert account.survey().account.resources[ORDERS].rollout.stops_first is stops_first
+
+
 def test_a_count_needs_approval_and_is_left_to_an_autoscaler(account):
     assert part(account, "Desired count").replacement_risks
     assert not part(account).replacement_risks

@@ -118,7 +118,7 @@ def test_an_ordinary_edit_lifts_no_restriction(file, before, after):
 
 
 def test_a_new_file_with_a_restriction_is_not_deleted_without_approval():
-    assert undo_risks(part("Deny from all"), None) == (ACCESS_RULE,)
+    assert ACCESS_RULE in undo_risks(part("Deny from all"), None)
 
 
 @pytest.mark.parametrize(

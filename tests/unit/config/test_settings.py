@@ -13,6 +13,7 @@ from engine.config.loader import (
     with_bindings,
 )
 from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.consensus.cluster.policy import read_rules
 from engine.core.aws.bindings import EcsService
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
@@ -297,3 +298,12 @@ def test_a_wrong_fleet_in_the_same_file_is_one_error_that_names_it(
     with pytest.raises(Malformed, match=why) as raised:
         read_settings(_write(tmp_path, text))
     assert str(raised.value).startswith(str(tmp_path / "prod.toml"))
+
+
+def test_a_users_policy_file_without_automation_asks_and_a_stored_one_keeps_its_meaning(
+    tmp_path: Path,
+) -> None:
+    file = tmp_path / "limits.toml"
+    file.write_text("[limits]\nattempts = 2\n")
+    assert read_policy(file).in_words() == "low ask, medium ask, high ask"
+    assert read_rules(file).in_words() == "low auto, medium ask, high ask"

@@ -212,6 +212,7 @@ def _rollout(service: Json, release: str, *, is_failing: bool) -> Rollout:
         is_running=is_running,
         is_held=is_running
         and (is_starting or rolls_back_itself(service) or not _is_rolling(service)),
+        stops_first=service.get("deploymentConfiguration", {}).get("minimumHealthyPercent") == 0,
     )
 
 

@@ -67,6 +67,22 @@ class Metadata(msgspec.Struct, frozen=True, rename="camel"):
         return any(owner.uid == uid for owner in self.owner_references)
 
 
+class RollingUpdate(msgspec.Struct, frozen=True, rename="camel"):
+    """The limits of a rolling update."""
+
+    max_unavailable: int | str = "25%"
+
+
+class Strategy(msgspec.Struct, frozen=True, rename="camel"):
+    """The strategy by which a workload replaces its pods."""
+
+    type: str = "RollingUpdate"
+    rolling_update: RollingUpdate | None = None
+
+
+STOP_FIRST = Strategy("Recreate")
+
+
 class Spec(msgspec.Struct, frozen=True, rename="camel"):
     """``spec`` of a Deployment or ReplicaSet."""
 
@@ -75,6 +91,15 @@ class Spec(msgspec.Struct, frozen=True, rename="camel"):
     template: Template = {}
     progress_deadline_seconds: int = DEADLINE_S
     """The configured time that each step of a rollout may take."""
+    strategy: Strategy = Strategy()
+
+    @property
+    def stops_first(self) -> bool:
+        """Whether a rollout may end all pods before a new one is ready."""
+        limit = str((self.strategy.rolling_update or RollingUpdate()).max_unavailable)
+        number, everything = limit.removesuffix("%"), 100 if "%" in limit else self.replicas
+        is_gradual = number.isdecimal() and int(number) < everything
+        return self.strategy.type != "RollingUpdate" or not is_gradual
 
 
 class WorkloadStatus(msgspec.Struct, frozen=True, rename="camel"):

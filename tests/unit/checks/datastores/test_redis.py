@@ -233,6 +233,16 @@ def test_a_huey_worker_is_busy_only_if_it_asks_for_no_job(
     assert (found.severity, words in found.summary) == (FindingSeverity.WARNING, True)
 
 
+def test_a_service_that_pops_from_an_unknown_list_may_hold_a_job(server, client, monitor):
+    with running([sys.executable, "-c", HUEY_CONSUMER, str(server[1]), "letters"]) as worker:
+        until(lambda: "brpop" in {known["cmd"] for known in client.client_list()})
+        monitor.services += (ServiceTarget(name="mailer", pids=(worker.pid,)),)
+        found = [
+            finding.service for finding in monitor.run() if finding.check == "redis.job_consumer"
+        ]
+    assert found == ["mailer"]
+
+
 def test_a_dramatiq_job_is_named_without_its_arguments(client, monitor):
     def push(job):
         client.hset("dramatiq:mail.msgs", job, '{"actor_name": "send", "args": ["Orchid"]}')

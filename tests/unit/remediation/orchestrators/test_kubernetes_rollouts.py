@@ -419,3 +419,21 @@ def test_a_slow_starter_is_waited_for_as_long_as_its_configuration_allows(
     )
     deployment = msgspec.structs.replace(seen.deployment, spec=spec)
     assert change._step_timeout_s(msgspec.structs.replace(seen, deployment=deployment)) == waits_s
+
+
+@pytest.mark.parametrize(
+    ("strategy", "stops_first"),
+    [
+        ({}, False),
+        ({"rollingUpdate": {"maxUnavailable": 1}}, False),
+        ({"rollingUpdate": {"maxUnavailable": 2}}, True),
+        ({"rollingUpdate": {"maxUnavailable": "100%"}}, True),
+        ({"type": "Recreate"}, True),
+    ],
+)
+def test_only_a_gradual_rollout_keeps_an_old_pod(strategy: object, stops_first: bool) -> None:
+    spec = {"replicas": 2, "template": template("1.0"), "strategy": strategy}
+    workload = _thing("Deployment", {"name": "orders", "uid": "uid-orders"}, spec, {})
+    listed = {"kind": "List", "items": [workload, replica_set(1, 2), pod(1, RUNS)]}
+    found = rollouts_in(msgspec.json.encode(listed).decode())["orders"]
+    assert state_from_kubernetes(found).stops_first is stops_first
