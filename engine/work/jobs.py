@@ -17,6 +17,7 @@ from engine.work.log_lines import (
     ends_with_error,
     error_in,
     is_success,
+    lasting_error,
     reported_bytes,
 )
 from engine.work.model import START_GRACE_MS, JobReading, JobRun
@@ -92,6 +93,7 @@ def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str 
         or _small_output(reading, memory)
         or _skipped(reading, memory, now_ms)
         or _lost_backup(reading, memory)
+        or _held_back(reading, memory, now_ms)
         or _erring(reading)
         or _small_report(reading, memory)
     )
@@ -209,9 +211,24 @@ def _failed(reading: JobReading) -> _Problem | None:
     return None
 
 
+def _held_back(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem | None:
+    """Find a job that has worked, and whose condition has now been false for days."""
+    runs = list(takewhile(lambda run: run.failure is None, reversed(_ended(reading))))
+    age_ms = now_ms - memory.succeeded_ms
+    if not (reading.waits_for_state and runs[1:] and memory.succeeded_ms):
+        return None
+    clause = f"has not succeeded for {duration(age_ms)}"
+    reason = "Its condition is false, or it fails silently."
+    return (
+        _Problem(JOB_OUTPUT, clause, len(runs), reason, False)
+        if age_ms > MAX_BACKUP_GAP_MS
+        else None
+    )
+
+
 def _erring(reading: JobReading) -> _Problem | None:
     """Find repeated errors that a wrapper's exit status or its closing line conceals."""
-    runs = list(takewhile(lambda run: error_in(run.lines), reversed(_ended(reading))))
+    runs = list(takewhile(lambda run: lasting_error(run.lines), reversed(_ended(reading))))
     clause = f"reported an error in each of its last {len(runs)} runs"
     return _Problem(JOB_OUTPUT, clause, len(runs), _own_words(reading), False) if runs[1:] else None
 
@@ -362,7 +379,7 @@ def _state(
         for it in memory.outputs.values()
         if it.is_regular and it.run_ms == ended[-1].started_ms
     )
-    if error := error_in(ended[-1].lines):
+    if error := lasting_error(ended[-1].lines):
         result = "it exited with 0" if ended[-1].failure == "" else "its result is not checked"
         return Availability.UNKNOWN, f"reported {quoted(error)}; {result}"
     offer = "" if job.is_packaged else f"; {HEARTBEAT_OFFER}"

@@ -28,6 +28,12 @@ _SUCCESS = re.compile(
 )
 
 
+_NO_ERRORS = re.compile(r"(?i)\b(?:errors|failures): +(?:no|none|0)\b.*")
+_DOUBT = re.compile(
+    r"(?i)(?<!\b0 )(?<!\bno )(?<!without )\b(?:errors?|fail(?:ed|ures?)?|false|never|aborted)\b"
+    r"(?!\W{1,3}(?:0|no|none|null|false)\b)|\b(?:code|status|rc)[ :=]+[1-9]\d?\b"
+)
+"""What takes the meaning from a word such as "completed" on the same line."""
 _IDLE = re.compile(
     r"(?i)alive|heartbeat|health|\bping|\bidle|waiting|nothing|\bno \w|(?<![\w.:])0 [a-z]"
 )
@@ -44,6 +50,7 @@ def is_error(line: str) -> bool:
         return True
     if is_trace(line):
         return False
+    line = _NO_ERRORS.sub("", line)
     if level := find_level(line):
         return is_error_level(level.severity)
     error = decisive_error([line])
@@ -67,12 +74,21 @@ def reported_bytes(lines: Sequence[str]) -> int | None:
 
 def is_success(line: str) -> bool:
     """Check whether a line reports finished work."""
-    return _SUCCESS.search(line) is not None and not (is_trace(line) or is_error(line))
+    if _SUCCESS.search(line) is None or _DOUBT.search(_NO_ERRORS.sub("", line)):
+        return False
+    return not (is_trace(line) or is_error(line))
 
 
 def reports_work(line: str) -> bool:
     """Check whether a worker's line reports a finished job, and not only that its loop runs."""
     return is_success(line) and not _IDLE.search(line)
+
+
+def lasting_error(lines: Sequence[str]) -> LoggedError | None:
+    """Return the decisive error of a run, unless a retry has succeeded after it."""
+    if after_success(lines) == list(lines):
+        return error_in(lines)
+    return error_in([line for line in lines if not re.search(r"(?i)\bretry|\battempt", line)])
 
 
 def after_success(lines: Sequence[str]) -> list[str]:

@@ -133,7 +133,9 @@ class JobReading(msgspec.Struct, frozen=True, kw_only=True):
     activity: int = 0
     """A number that changes while that run computes, reads or writes."""
     logged_ms: int = 0
-    """When that run last logged anything, unless that was an error."""
+    """When that run last logged finished work."""
+    waits_for_state: bool = False
+    """Whether a test of something other than the date decides if it does its work."""
     starts_worker: bool = False
     """Whether the command or its script starts the worker of a job queue."""
     blocker: str = ""

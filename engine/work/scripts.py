@@ -37,7 +37,7 @@ _WRAPPER = re.compile(
 _PREPARATION = frozenset({"cd", "test", "[", ".", "source", "sleep", "umask", "export", "command"})
 _CONDITION = re.compile(
     r"(?:^|[;&(] *)(?:! *)?(?:/usr)?(?:/bin/)?"
-    r"(?:(?:\[\[?|test) (?!-x )|\(\(|(?:expr|grep|pgrep|pidof|mountpoint|on_ac_power)\b"
+    r"(?:(?:\[\[?|test) (?!-x )|\(\(|(?:expr|grep|pgrep|pidof|on_ac_power)\b"
     r"|[^;&|]{1,50} is-active )[^;&]{0,300}&&(?:[^;{]|\{[^{}]{0,300}\})*;?$"
 )
 """A test without effects before ``&&``. One for the program itself fails only if something is broken."""
@@ -102,10 +102,11 @@ def program_of(command: str, variables: Mapping[str, str]) -> str:
     return ""
 
 
-def ends_with_condition(text: str) -> bool:
-    """Check whether a false test, as in ``[ $(date +%d) = 01 ] && report``, makes a script exit with 1."""
+def final_condition(text: str) -> str:
+    """Return the test whose failure makes an expanded script exit with 1, as in ``[ -s a ] && load``."""
     lines = text.replace("\\\n", " ").strip().splitlines()
-    return bool(lines) and _CONDITION.search(lines[-1].strip()[:MAX_LINE_CHARS]) is not None
+    found = _CONDITION.search(lines[-1].strip()[:MAX_LINE_CHARS]) if lines else None
+    return found[0].partition(" &&")[0] if found else ""
 
 
 def mentions_in(command: str, script: str, directory: str) -> Mentions:

@@ -19,9 +19,14 @@ RELIEF_SHARE = 0.05
 """A forecast ends at once when this share of the limit is freed."""
 MAX_HOLD_MS = HOUR_MS
 MAX_PLATEAU_SHARE = 0.9
-"""Growth that has ended before, as that of a backup does, is excused up to this share."""
+"""Growth that has ended before, as that of a backup does, is excused up to this share.
+
+Once may have been a rescue. Growth that has ended beyond it twice is excused up to ``NEARLY_FULL_SHARE``.
+"""
 NEARLY_FULL_SHARE = 0.95
 """Growth that has reached this share was not harmless."""
+FLOOR_NOISE_SHARE, FLOOR_SHARE_PER_DAY = 0.005, 0.02
+"""If what is left after each episode grows faster, the episodes hide a leak."""
 FORGET_PLATEAU_MS = 35 * DAY_MS
 """Long enough to remember a monthly job."""
 CONDITION = (
@@ -92,7 +97,7 @@ class Forecaster:
         self._first: tuple[int, int] | None = None
         self._peak = 0.0
         """The highest used share during the present forecast."""
-        self.plateau = Plateau()
+        self.plateau = self._floor = Plateau()
 
     @property
     def growth_per_s(self) -> float:
@@ -125,14 +130,26 @@ class Forecaster:
         self._last = max(found, key=lambda it: it.forecast.severity, default=None)
         if last and limit > 0:
             self._peak = max(self._peak, used / limit)
-            is_calmer = self._last is None or self._last.forecast.severity < last.forecast.severity
-            if is_calmer or free - last.free >= RELIEF_SHARE * limit:
-                self._learn_plateau(now_ms)
+            # After a garbage collection, the growth of a leak is still forecast.
+            is_freed = free - last.free >= RELIEF_SHARE * limit
+            if self._last is None or (
+                last.forecast.is_critical and not (is_freed or self._last.forecast.is_critical)
+            ):
+                self._learn_plateau(now_ms, used / limit if is_freed else None)
         return self._last.forecast if self._last else None
 
-    def _learn_plateau(self, now_ms: int) -> None:
-        """Note where growth has ended, whether the resource is still in use or has been freed."""
-        share = min(MAX_PLATEAU_SHARE, self._peak + RELIEF_SHARE / 2)
+    def _learn_plateau(self, now_ms: int, floor: float | None) -> None:
+        """Note where growth has ended. ``floor`` is the share that is left if it has been freed."""
+        if floor is not None:
+            before, self._floor = self._floor, Plateau(floor, now_ms)
+            drift = FLOOR_NOISE_SHARE + FLOOR_SHARE_PER_DAY * (now_ms - before.at_ms) / DAY_MS
+            if before.share and floor - before.share > drift:
+                self.plateau, self._peak = Plateau(), 0.0
+                return
+        is_repeated = self.plateau.share >= MAX_PLATEAU_SHARE
+        share = min(
+            NEARLY_FULL_SHARE if is_repeated else MAX_PLATEAU_SHARE, self._peak + RELIEF_SHARE / 2
+        )
         if self.plateau.share - RELIEF_SHARE < share and self._peak < NEARLY_FULL_SHARE:
             self.plateau = Plateau(max(share, self.plateau.share), now_ms)
         self._peak = 0.0

@@ -18,13 +18,13 @@ from engine.host.logs import read_log
 from engine.host.processes import all_pids, name_of, open_files
 from engine.host.users import user_with_name
 from engine.walk.log_times import dated
-from engine.work.log_lines import ends_with_error, last_messages
+from engine.work.log_lines import last_messages, reports_work
 from engine.work.model import MAX_RUN_LINES, JobDefinition, JobLock, JobRun, WrittenFile
 from engine.work.outputs import SLACK_MS
 from engine.work.read.waits import started_ms
 from engine.work.scripts import (
-    ends_with_condition,
     expanded,
+    final_condition,
     mentions_in,
     program_of,
     working_directory,
@@ -32,6 +32,7 @@ from engine.work.scripts import (
 
 MAX_SCRIPT_BYTES, MAX_LOG_BYTES = 64 << 10, 16 << 10
 MAX_DIRECTORIES, MAX_ENTRIES, MAX_FILES = 8, 4_096, 128
+WORK_LINES = 10
 _SOURCED = re.compile(r"(?m)(?:^|[;&] *)(?:\.|source) +(/[\w./-]+)")
 
 
@@ -53,7 +54,7 @@ class JobFiles:
         sourced = map(self._text, _SOURCED.findall(f"{self._command}\n{script}")[:2])
         script = expanded("\n".join((*sourced, script)), variables)
         self.mentions = mentions_in(self._command, script, self._directory)
-        self.has_condition = ends_with_condition(self._command) or ends_with_condition(script)
+        self.condition = final_condition(self._command) or final_condition(script)
         commands = re.split(r"[\n;&|<>]", f"{self._command}\n{script}")
         workers = (worker_command(command.split()) for command in commands)
         self.worker = next((found for found in workers if found and not found.is_scheduler), None)
@@ -124,11 +125,11 @@ class JobFiles:
         return log if log is not None and self._may(log.path) else None
 
     def logged_ms(self, pattern: str) -> int:
-        """Return when a log was last written, or 0 if it ends with an error."""
+        """Return when a log was last written, or 0 if its last lines report no finished work."""
         with suppress(OSError):
             if log := self._newest_log(pattern):
                 lines = read_log(log.path, MAX_LOG_BYTES).decode(errors="replace").splitlines()
-                return 0 if ends_with_error(lines[-MAX_RUN_LINES:]) else log.at_ms
+                return log.at_ms if any(map(reports_work, lines[-WORK_LINES:])) else 0
         return 0
 
     def output_of(self, run: JobRun, pattern: str, sizes: dict[str, int]) -> list[str]:

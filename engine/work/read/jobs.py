@@ -159,6 +159,8 @@ def _with_files(
         defect=defect,
         files=own.outputs(),
         lock=own.lock(),
+        # The output of ``date`` has become an asterisk.
+        waits_for_state=bool(own.condition) and not job.unit and "*" not in own.condition,
         starts_worker=own.worker is not None,
     )
 
@@ -168,7 +170,7 @@ def _completed(run: JobRun, known: _KnownJob, *, is_judged: bool = True) -> JobR
     logged, defect = known.results.get(run.started_ms, ((), ""))
     lines = tuple(map(_redacted, (*run.lines, *logged)))
     failure = run.failure
-    may_be_skipped = known.files is not None and known.files.has_condition and not lines
+    may_be_skipped = known.files is not None and bool(known.files.condition) and not lines
     if may_be_skipped and failure == "exit code 1" and not is_judged:
         failure = None  # A false condition has the same status as a program that fails silently.
     return replace(run, lines=lines, failure=failure or defect or failure)

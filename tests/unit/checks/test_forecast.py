@@ -231,6 +231,20 @@ def test_growth_that_is_freed_again_is_critical_only_the_first_time(kept):
     assert is_ever_critical(forecaster, range(6_000, 9_200, 100), 60 * 1_000 * DAY)
 
 
+def test_episodes_that_each_leave_more_behind_stay_critical():
+    forecaster, pages = Forecaster(), []
+    for hour, base in enumerate(range(5_000, 6_000, 150)):
+        episode = [*range(base, base + 2_800, 100), *[base + 150] * 30]
+        pages.append(is_ever_critical(forecaster, episode, hour * 1_000 * HOUR))
+    assert all(pages[2:])
+
+
+def test_a_level_close_to_the_limit_is_learned_only_the_second_time():
+    forecaster, dump = Forecaster(), [*range(7_000, 9_301, 100), *[7_000] * 30]
+    pages = [is_ever_critical(forecaster, dump, day * 1_000 * DAY) for day in range(4)]
+    assert pages == [True, True, False, False]
+
+
 def test_growth_that_has_filled_the_resource_or_is_long_ago_excuses_nothing():
     filled, old = Forecaster(), Forecaster()
     assert is_ever_critical(filled, [*range(6_000, 10_001, 100), *[6_000] * 30])

@@ -7,7 +7,7 @@ from engine.checks.model import FindingSeverity
 from engine.topology.health import Availability
 from engine.work.jobs import JobMemory, judge_job
 from engine.work.model import MAX_RUNS, JobLock, JobReading, JobRun, ScheduledJob, Wait, WrittenFile
-from engine.work.scripts import ends_with_condition, expanded, mentions_in, program_of
+from engine.work.scripts import expanded, final_condition, mentions_in, program_of
 
 HOUR = 3_600_000
 INFO, WARNING, CRITICAL = FindingSeverity
@@ -100,6 +100,42 @@ def test_a_repeated_error_warns_although_the_script_reports_success(failure):
     assert "cannot move" in second.finding.summary
 
 
+@pytest.mark.parametrize(
+    ("lines", "is_up"),
+    [
+        (("Backup completed with errors",), False),
+        (("Finished with exit code 2",), False),
+        (('{"ok": false}',), False),
+        (("finished: 0 files copied, 3 errors",), False),
+        (("Finished with exit code 0",), True),
+        (("done, 0 errors",), True),
+        (("sent 4, failed: 0",), True),
+        (("scrub done", "errors: No known data errors"), True),
+    ],
+)
+def test_a_closing_word_beside_a_failure_is_no_success(lines, is_up):
+    health = Backup(0).run(lines=lines).health
+    assert (health.state is Availability.UP) is is_up
+
+
+def test_a_retry_that_succeeds_is_no_repeated_error():
+    job, lines = Backup(), ("Attempt 1 failed: timeout, retrying", "Upload done")
+    verdicts = [job.run(50_000, lines=lines, failure="") for _ in range(3)]
+    assert {(it.finding, it.health.state) for it in verdicts} == {(None, Availability.UP)}
+
+
+@pytest.mark.parametrize("waits_for_state", [True, False])
+def test_a_condition_other_than_the_date_warns_after_days(waits_for_state):
+    job = Backup(0)
+    job.run(failure="")
+    found = []
+    for _ in range(80):
+        job.run()
+        found.append(outcome(job.judge(waits_for_state=waits_for_state)))
+    assert set(found[:72]) == {None}
+    assert found[-1] == (("job.output", WARNING) if waits_for_state else None)
+
+
 def test_a_skipped_run_is_neither_a_failure_nor_a_success():
     job = Backup()
     succeeded_ms = job.run(50_000, failure="").health.succeeded_ms
@@ -117,13 +153,14 @@ def test_a_skipped_run_is_neither_a_failure_nor_a_success():
         ("#!/bin/sh\nfetch\n[ -s new ] && import new\n", True),
         ("test -x /opt/report && /opt/report", False),
         ("dump >a && gzip a", False),
+        ("mountpoint -q /b && rsync a /b", False),
         ("[ -d a ] && cleanup; backup", False),
         ("cd /srv && ./sync", False),
         ("", False),
     ],
 )
 def test_only_a_final_test_explains_a_silent_exit_with_1(text, expected):
-    assert ends_with_condition(text) is expected
+    assert bool(final_condition(text)) is expected
 
 
 @pytest.mark.parametrize(

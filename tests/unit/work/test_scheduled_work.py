@@ -1,6 +1,7 @@
 """Jobs whose commands have a condition or start a worker, read from real scripts."""
 
 import getpass
+import os
 
 import pytest
 from msgspec.structs import replace
@@ -115,3 +116,16 @@ def test_a_run_that_does_not_start_pages(mailbox):
     mailbox.scheduler.missed = 1
 
     assert mailbox.wait(90)[-1].severity is FindingSeverity.CRITICAL
+
+
+@pytest.mark.parametrize(
+    ("line", "shows_work"), [("mail 7 sent", True), ("waiting for lock", False)]
+)
+def test_only_finished_work_in_its_log_excuses_a_long_run(scheduler, tmp_path, line, shows_work):
+    (log := tmp_path / "mailer.log").write_text(f"{line}\n")
+    scheduler.command = f"flock -n /run/a.lock mailer >>{log} 2>&1"
+    scheduler.runs = (JobRun(started_ms=START_MS, pid=os.getpid()),)
+
+    (reading,), _ = jobs.JobReader().read((), START_MS + 900_000, frozenset())
+
+    assert bool(reading.logged_ms) is shows_work
