@@ -130,20 +130,17 @@ class Forecaster:
         self._last = max(found, key=lambda it: it.forecast.severity, default=None)
         if last and limit > 0:
             self._peak = max(self._peak, used / limit)
-            # After a garbage collection, the growth of a leak is still forecast.
-            is_freed = free - last.free >= RELIEF_SHARE * limit
-            if self._last is None or (
-                last.forecast.is_critical and not (is_freed or self._last.forecast.is_critical)
-            ):
-                self._learn_plateau(now_ms, used / limit if is_freed else None)
+            is_calmer = self._last is None or self._last.forecast.severity < last.forecast.severity
+            if is_calmer or self._peak - used / limit >= RELIEF_SHARE:
+                self._learn_plateau(now_ms, used / limit)
         return self._last.forecast if self._last else None
 
-    def _learn_plateau(self, now_ms: int, floor: float | None) -> None:
-        """Note where growth has ended. ``floor`` is the share that is left if it has been freed."""
-        if floor is not None:
-            before, self._floor = self._floor, Plateau(floor, now_ms)
+    def _learn_plateau(self, now_ms: int, left: float) -> None:
+        """Note where growth has ended. ``left`` is the share that is still in use."""
+        if self._peak - left >= RELIEF_SHARE:
+            before, self._floor = self._floor, Plateau(left, now_ms)
             drift = FLOOR_NOISE_SHARE + FLOOR_SHARE_PER_DAY * (now_ms - before.at_ms) / DAY_MS
-            if before.share and floor - before.share > drift:
+            if before.share and left - before.share > drift:
                 self.plateau, self._peak = Plateau(), 0.0
                 return
         is_repeated = self.plateau.share >= MAX_PLATEAU_SHARE
