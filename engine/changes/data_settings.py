@@ -187,6 +187,10 @@ def _settings_of(part: Part) -> Iterator[tuple[_Setting, str]]:
             yield from _arguments(_Setting(section, ""), words)
         elif words[1:]:
             yield from _arguments(_Setting(section, name), words[1:])
+        elif (
+            not parents and re.fullmatch(r"[a-z-]+", name) and following.parents[-1:] != (text,)
+        ):  # A directive without a value.
+            yield _Setting("", name), ""
         elif following.parents[-1:] != (text,):  # An item of a list, which opens no block.
             yield from _arguments(_Setting(section, keys[-1] if keys else ""), words)
 

@@ -93,6 +93,7 @@ def test_an_edit_that_may_move_the_data_is_undone_only_with_approval(name, saved
         (".env", "DB=sqlite:///a.db\nBATCH_SIZE=5", "DB=sqlite:///a.db\nBATCH_SIZE=five"),
         (".env", "LOG_LEVEL=info\nA=x", "A=x\nLOG_LEVEL=trace"),
         ("crm.service", "Restart=always", "Restart=on-failure"),
+        ("crm.conf", "workers 4", "workers 4\nwq"),
         (".env", "PORT=8000", "PORT=800"),
         (".env", "TIMEOUT=30s", "TIMEOUT=3O"),
         (".env", "", "NEW_CHECKOUT=true"),
