@@ -154,19 +154,21 @@ def _is_proxy_file(part: Part) -> bool:
 def _values_in(part: Part | None) -> dict[_Setting, list[str]]:
     """Return the words of each setting's values, in their order and as written."""
     found: dict[_Setting, list[str]] = {}
-    for setting, word in _settings_of(part) if part else ():
+    read = _variables_of if part and part.format is ContentFormat.VARIABLES else _settings_of
+    for setting, word in read(part) if part else ():
         found.setdefault(setting, []).append(word)
     return found
 
 
+def _variables_of(part: Part) -> Iterator[tuple[_Setting, str]]:
+    for line in part.content.decode(errors="replace").splitlines():
+        name, is_set, value = line.strip().partition("=")
+        if is_set and not name.startswith("#"):
+            yield _Setting("", normalized(name).rpartition(" ")[2]), value.strip("\"' ")
+
+
 def _settings_of(part: Part) -> Iterator[tuple[_Setting, str]]:
     """Yield each word with its setting. Of a proxy's, only those that can lead to a data store count."""
-    if part.format is ContentFormat.VARIABLES:
-        for line in part.content.decode(errors="replace").splitlines():
-            name, is_set, value = line.strip().partition("=")
-            if is_set and not name.startswith("#"):
-                yield _Setting("", normalized(name).rpartition(" ")[2]), value.strip("\"' ")
-        return
     is_proxy_file = _is_proxy_file(part)
     statements = [*statements_of(part.content, keeps_case=True), Statement((), "")]
     for (parents, text), following in pairwise(statements):
