@@ -32,6 +32,7 @@ from engine.host.kernel import is_table
 from engine.host.recording import HostRecording, StoredAnswer
 from engine.host.values import from_json, to_json
 from engine.recording.host_anonymity import StandIns
+from engine.recording.request_paths import PathStandIns
 from engine.recording.stored_texts import LOG_LINE, VARIABLE, TextEditor, path_of
 
 MAX_REPEATED, MAX_COMMAND_CHARS = 1_024, 4_000
@@ -94,6 +95,7 @@ class HostRedactor:
         self._entry = cache(self._mask_entry)
         self._replacer = TextEditor(self._without_repeated)
         self._addresses = StandIns()
+        self._paths = PathStandIns(self._names)
 
     def recording(self, recording: HostRecording) -> HostRecording:
         """Return the redacted recording, and learn its secrets for later calls of ``value``."""
@@ -125,6 +127,8 @@ class HostRedactor:
         editor = TextEditor(learn)
         if (it.value and _NAMING.match(it.reading)) or it.reading == "test.page":
             self._names.update(_names_in(json.dumps(it.subject)))
+        if _FILES.match(it.reading) and not _is_log(it):
+            self._paths.learn(str(it.value))
         if path_of(it).endswith(("/cgroup", "/if_inet6")):
             self._names.update(_names_in(str(it.value).replace("\\n", " ")))
         elif it.reading.startswith(("aws.", "docker.", "tool.", "test.program")):
@@ -172,6 +176,7 @@ class HostRedactor:
         if text and _is_secret_field(name := name.lstrip(VARIABLE)):
             return self._under_secret_name(name, text)
         kind = "log" if name in _LOG_FIELDS else kind
+        text = self._paths.in_text(text) if kind == "log" else text
         if (edited := self._editor(kind).document(text)) is not None:
             return edited
         if len(parts := _CERTIFICATE.split(text)) > 1:  # A certificate is public.
@@ -201,6 +206,7 @@ class HostRedactor:
 
     def _mask_entry(self, entry: str) -> str:
         """Mask a line of a log, with the indented lines below it."""
+        entry = self._paths.in_text(entry)
         start = -1 if '"jid"' in entry else entry.find('{"')
         if start >= 0 and (edited := self._editor("log").document(entry[start:])) is not None:
             return self._entry(entry[:start]) + edited

@@ -19,7 +19,7 @@ _LOCATION = re.compile(
     r"[-+!@^~.:*]{0,3}/.*|(?:[a-z][a-z\d+.-]*:)+/.*"  # A path, or a URL whose credentials are masked.
     r"|@?[*.]{0,2}(?:[a-z\d_-]++[.@])++[a-z]{2,12}(?::[\w-]+)?(?:/.*)?"  # A host, a unit or a file.
     r"|@[a-z\d_.:/-]+|[a-z][a-z\d_.-]*:\d{2,5}(?:/.*)?|\d+(?:\.\d+){3}(?::\d+)?|[\da-f]{0,4}(?::[\da-f]{0,4}){2,7}(?:/\d+)?"
-    r"|[a-z\d_.-]+/[a-z\d_.:/*+@-]*|.*@sha256:[\da-f]+"  # A relative path, a media type or an image.
+    r"|[a-z\d_.-]+/[a-z\d_.:/*@-]*(?:\+(?:json|xml|zip))?|.*@sha256:[\da-f]+"  # A relative path, a media type or an image.
 )
 _TECHNICAL = re.compile(
     r"(?:[:/._?&-]*\$(?:[a-z_][a-z\d_]*+|[A-Z_][A-Z\d_]*+|\d))++[:?-]*(?:[/.:][\w/.$-]*)?"  # Variables.
@@ -60,19 +60,52 @@ _ROUTING = re.compile(
 """A proxy's directive, whose URL has a route of the site."""
 _ROUTE_KEY = re.compile(r"[a-z]\d+[a-z]|\d{4}|\?[^$]*$")
 _SURE_HOST = re.compile(r"^$|^localhost$|\.[a-z]+$|:\d+$|^[\d.]+$")
-_WITHOUT_SCHEME = re.compile(r"""["']?(?:[a-z\d-]+\.)+[a-z]{2,}(?::\d+)?(/[^\s:@"']+)["']?""")
+_WITHOUT_SCHEME = re.compile(
+    r"""(?<![^\s"'`,;=(\[|])(?P<host>(?:(?:[a-z\d-]++\.)++[a-z]{2,}+|\d++(?:\.\d++){3}|localhost)(?::\d++)?"""
+    r"""|[a-z][a-z\d_-]*+:\d{2,5})(?P<path>/[^\s:@"'`,;=|]++)(?![:@])"""
+)
+"""An address as curl accepts it. An image has a tag, and a label a value, after its name."""
+_REGISTRY = re.compile(
+    r"(?:^|\.)(?:(?:docker|ghcr|gcr|quay|lscr|k8s|kubernetes|azurecr)\.io$|(?:registry|ecr|mcr)\.)"
+)
+_NO_ROUTE = re.compile(r"/(?:\d+(?:\.\d+){3}|tcp|udp|[a-z_-]+\.(?:conf|pem|crt|key|log|sock))")
+"""A network's mask, a port's protocol, and a file in a directory that is named after a site."""
+_ESCAPED = re.compile(r"""(?<![^\s"'])(?=[^\s"']*?\\/)[^\s"']++""")
+"""A word whose slashes are escaped, as PHP writes JSON."""
+_FILE_SYSTEM = re.compile(
+    r"\W*/(?:etc|var|usr|opt|srv|home|root|run|dev|sys|proc|lib|mnt|media|tmp|nix|snap|data|app)/|.*releases?/|.*\w[:@]"
+)
+"""The paths and images in which operators and tools choose names such as ``nvme0n1``."""
+_PATH_KEY = re.compile(r"(?<=/)(?=[A-Za-z\d]*?[A-Za-z]\d+[A-Za-z])[A-Za-z\d]{6,}+(?![\w.-])")
 
 
 def mask_urls(text: str, hide: Hider = lambda _: MASK, *, is_variable: bool = False) -> str:
     """Reduce each URL to its scheme, host and port. Outside a variable, a path of known words stays too."""
-    if is_variable and (bare := _WITHOUT_SCHEME.fullmatch(text)):
-        return text.replace(bare[1], _path(bare[1], hide, lambda _: False), 1)
+    if "/" not in text:
+        return text
+
+    def unescaped(word: re.Match[str]) -> str:
+        plain = word[0].replace("\\/", "/")
+        shown = (
+            mask_urls(plain, hide, is_variable=is_variable) if "\\/" not in plain else hide(plain)
+        )
+        return word[0] if shown == plain else shown.replace("/", "\\/")
+
+    def without_scheme(found: re.Match[str]) -> str:
+        is_name = not is_variable and (
+            text.rstrip().endswith("{") or text.startswith("=", found.end())
+        )
+        if is_name or _REGISTRY.search(found["host"]) or _NO_ROUTE.fullmatch(found["path"]):
+            return found[0]
+        return found["host"] + _path(found["path"], hide, is_known)
 
     def is_known(path: str) -> bool:
         is_route = _ROUTING.match(text) and not _ROUTE_KEY.search(path.lower())
         return not is_variable and bool(is_route or is_technical(path))
 
-    return _URL.sub(lambda url: _origin(url, hide, is_known), text) if "://" in text else text
+    shown = _ESCAPED.sub(unescaped, text) if "\\/" in text else text
+    shown = _URL.sub(lambda url: _origin(url, hide, is_known), shown) if "://" in shown else shown
+    return _WITHOUT_SCHEME.sub(without_scheme, shown)
 
 
 def _origin(url: re.Match[str], hide: Hider, is_known: Callable[[str], bool]) -> str:
@@ -103,7 +136,7 @@ def _path(text: str, hide: Hider, is_known: Callable[[str], bool]) -> str:
 
 def mask_unknown(line: str, hide: Hider = lambda _: MASK, name: str = "") -> str:
     """Mask what is not known to be harmless in a line of configuration, or in the value of ``name``."""
-    line = mask_urls(line, hide)
+    line = _TOKEN.sub(lambda word: _without_path_keys(word[0], hide), mask_urls(line, hide))
     for found in reversed(list(unknown_values(line, name))):
         line = line[: found.start()] + hide(found[0]) + line[found.end() :]
     return re.sub(
@@ -111,6 +144,13 @@ def mask_unknown(line: str, hide: Hider = lambda _: MASK, name: str = "") -> str
         lambda run: hide(run[0]) if looks_random(run[0]) and not _is_directive(run) else run[0],
         line,
     )
+
+
+def _without_path_keys(word: str, hide: Hider) -> str:
+    """Mask the segments of a route that mix letters and digits."""
+    if "/" not in word or _FILE_SYSTEM.match(word):
+        return word
+    return _PATH_KEY.sub(lambda key: key[0] if _NUMBERED.fullmatch(key[0]) else hide(key[0]), word)
 
 
 def _is_directive(run: re.Match[str]) -> bool:

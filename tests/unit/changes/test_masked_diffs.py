@@ -289,3 +289,44 @@ def test_a_url_in_a_variable_shows_only_where_it_leads(value: str, shown: str) -
 )
 def test_a_url_in_a_file_loses_a_path_that_may_be_a_token(line: str) -> None:
     assert "orchid" not in diff("", line.format("orchid"), TEXT)
+
+
+@pytest.mark.parametrize(
+    ("line", "form"),
+    [
+        ("0 3 * * * root backup && curl -fsS ping.example.test/orchid", TEXT),
+        ("done: chat.example.test/in/orchid", TEXT),
+        ("push: [status:3001/api/orchid, 10.0.0.5/orchid]", TEXT),
+        (r'"done": "https:\/\/chat.example.test\/in\/orchid",', TEXT),
+        ("done: /in/w7qe2zk9", TEXT),
+        ("PUSH_URL=status:3001/api/orchid", VARIABLES),
+        ("PUSH_URL=a.example.test/orchid,b.example.test/orchid", VARIABLES),
+        (r"PUSH_URL=https:\/\/chat.example.test\/orchid", VARIABLES),
+        ("DONE_PATH=/in/w7qe2zk9", VARIABLES),
+    ],
+)
+def test_a_token_is_masked_in_an_address_without_a_plain_scheme(
+    line: str, form: ContentFormat
+) -> None:
+    shown = diff("", line, form)
+
+    assert "orchid" not in shown
+    assert "w7qe2zk9" not in shown
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "image: ghcr.io/orchid/shop",
+        "image: images.example.test/orchid/shop:1.2",
+        "app.kubernetes.io/part-of: shop",
+        "allow 10.0.0.0/255.255.0.0;",
+        "shop.example.test/orchids/* {",
+        "ssl_certificate shop.example.test/fullchain.pem;",
+        "root /srv/shop/releases/4f3e1d4/public;",
+        "device: /dev/nvme0n1p1",
+        "logging: conf/log4j2.xml",
+    ],
+)
+def test_what_only_looks_like_an_address_with_a_token_stays(line: str) -> None:
+    assert f"+{line}" in diff("", line).split("\n")

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from engine.checks.traffic.routes import segments_of
 from engine.host.readings import Instant
 from engine.host.recording import HostRecording, StoredAnswer
 from engine.host.values import from_json, to_json
@@ -106,6 +107,7 @@ def test_a_private_key_and_a_file_of_secrets_lose_their_content():
         '{"MESSAGE": "FATAL: password authentication failed for user shop"}\n',
         "PWD=/srv/shop\0Before=ask-password.service shop.service\0",
         'error: password authentication failed for user "shop"\n    at parse (/srv/a.js:1:2) {\n',
+        "2027-01-01 10:00:00 DB Error: no connection (GET /), then 'GET /cart'.\n",
         "mailbox_transport = lmtp:unix:private/dovecot-lmtp\n",
         "Id=getty@tty1.service\nPrivateTmp=yes\nAfter=postgresql@15-main.service\n",
         f"-----BEGIN CERTIFICATE-----\n{'MIIBx9Qz7Kp2' * 5}\n-----END CERTIFICATE-----\n",
@@ -200,6 +202,8 @@ def test_a_compressed_page_is_masked_and_stays_valid():
         "SetEnv SENDER {}\n",
         "if ($arg_preview != {}) {{ return 403; }}\n",
         "*/5 * * * * root curl -fsS https://status.example.test/{}\n",
+        "*/5 * * * * root curl -fsS status.example.test/{}\n",
+        "DONE_PATH=/in/{}\0",
         "hooks:\n  done: https://chat.example.test/in/{}\n",
     ],
 )
@@ -277,3 +281,53 @@ def test_the_variables_of_a_task_and_of_a_function_are_masked():
     (found,) = HostRedactor().recording(HostRecording(Instant(0, 0), answers)).answers
 
     assert str(from_json(found.value, {})) == re.sub("w7qe2zk9|p3xv8mn1", "<secret>", str(reply))
+
+
+def test_a_key_with_a_slash_is_no_relative_path():
+    assert redacted("SMS=wqzt/pa4e+7m\0") == ["SMS=<secret>\0"]
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        '::1 - - [01/Jan/2027:10:00:00 +0000] "GET {} HTTP/1.1" 200 5',
+        '::1 - - [01/Jan/2027:10:00:00 +0000] "GET / HTTP/1.1" 200 5 "https://shop.test{}" "curl"',
+        '{{"request": {{"method": "GET", "uri": "{}"}}, "status": 200}}',
+        '{{"RequestPath": "{}", "DownstreamStatus": 200}}',
+        'Started POST "{}" for ::1',
+        "at=info method=GET path={} status=200",
+        '[error] open() "/srv/shop{0}" failed, request: "GET {0} HTTP/1.1"',
+    ],
+)
+@pytest.mark.parametrize(
+    ("path", "private"),
+    [
+        ("/confirm/w7qe2zk9", "w7qe2zk9"),
+        ("/join/Qm47Tb/accept", "Qm47Tb"),
+        ("/people/erika-muster-1964.pdf", "erika"),
+        ("/orders/73951", "73951"),
+        ("/media/erika/muster.jpg", "erika"),
+        ("/media/muster.jpg", "muster"),
+        ("/api/v1/teams/members/erika", "erika"),
+    ],
+)
+def test_a_request_loses_what_its_route_hides(template, path, private):
+    (found,) = redacted(template.format(path), path="/var/log/access.log")
+
+    assert private not in found
+
+
+def test_requests_keep_their_routes_and_stay_distinct():
+    paths = ["/a/w7qe2zk9", "/a/7", "/a/73951", "/a/one-two-3.pdf", "/s/b.css", "/", "/a/7"]
+    log = "".join(f'"GET {it} HTTP/1.1" 200 5\n' for it in paths)
+
+    found = re.findall(r"GET (\S+)", redacted(log, path="/var/log/access.log")[0])
+
+    assert list(map(segments_of, found)) == list(map(segments_of, paths))
+    assert list(map(found.index, found)) == list(map(paths.index, paths))
+
+
+def test_an_id_that_equals_the_year_leaves_the_time_of_its_request():
+    line = '::1 - - [01/Jan/2027:10:00:00 +0000] "GET /{} HTTP/1.1" 200 5'
+
+    assert redacted(line.format(2027), path="/var/log/a.log") == [line.format(9000001)]
