@@ -4,7 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from engine.core.redaction.prose import without_free_text
+from engine.notify.ask_subprocess import AskOutput, AskSection, AskStatement
 from engine.notify.channel import Notification
+from engine.notify.channels.slack_reply import render_answer_error, render_slack_answer
 from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import TRACE, EscalationAlarm, NotificationField, NotificationStage
 from engine.notify.json_payload import body_of
@@ -36,6 +38,30 @@ shop.orders.models.DoesNotExist: matching query does not exist
 sqlite3.IntegrityError: UNIQUE constraint failed: users.email
 ImportError: cannot import name 'slugify' from 'shop.utils'
 at com.shop.Cart.total(Cart.java:41)
+ImportError: libvips.so.42: cannot open shared object file: No such file or directory
+/lib/aarch64-linux-gnu/libstdc++.so.6: version `GLIBCXX_3.4.30' not found
+Error: listen EADDRINUSE: address already in use :::8080
+ORA-12541: TNS:no listener
+Can't locate Text/Slugify.pm in @INC (you may need to install the Text::Slugify module)
+Can't locate DBI.pm in @INC (you may need to install the DBI module)
+Can't reach database server at `orders`:`5432`
+Unable to resolve service for type 'Shop.IMailer' while attempting to activate 'Shop.CartController'.
+PKIX path building failed: unable to find valid certification path to requested target
+RuntimeError: CUDA out of memory
+CLUSTERDOWN The cluster is down
+/bin/sh: 1: pdftotext: not found
+KeyError: 'MAILJET_SK'
+Error: MAILJET_SK is not set
+Error: missing value for DATABASE_URL
+Error: timed out waiting for orders:5432
+Error: connect ECONNREFUSED billing.example.de:443
+CardDeclined: invalid request
+exited with code 1603
+unsupported version 10.11.6
+Permission denied: '/var/www/blog'
+Permission denied: '/var/lib/gitea/data'
+No space left on device: '/var/backups/blog.dump'
+Permission denied: '/srv/wiki/LocalSettings.php'
 """.strip().splitlines()
 
 
@@ -67,6 +93,69 @@ def test_a_technical_error_stays(line):
 )
 def test_other_text_and_values_are_masked(line, shown):
     assert without_free_text(line) == shown
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        "/var/uploads/Erika-Muster-scan.pdf",
+        "/var/uploads/erika/scan.pdf",
+        "/var/mail/erika",
+        "/var/www/erika.pdf",
+        "/data/Erika Muster scan.pdf",
+        "/data/erika-muster.pdf",
+        "/srv/Erika_Muster/scan.pdf",
+        "/srv/Erika_Muster/notes.log",
+        "/home/shop/reports/erika_muster.html",
+        "/usr/src/app/uploads/erika.pdf",
+        "/srv/shop/uploads/erika.sql",
+        "/dev/shm/erika.pdf",
+        "erika.muster.md",
+    ],
+)
+def test_the_name_of_a_customers_file_is_masked(path):
+    shown = without_free_text(f"No such file or directory: '{path}'")
+
+    assert shown.startswith("No such file or directory: ")
+    assert "erika" not in shown.lower()
+
+
+@pytest.mark.parametrize(
+    ("template", "private"),
+    [
+        ("user {} is locked", "ERIKA_MUSTER"),
+        ("user {} is locked", "ERIKA_LONG"),
+        ("user {} is locked", "Long"),
+        ("account '{}' is locked", "ERIKA_LONG"),
+        ("{} is locked", "ERIKA_MUSTER"),
+        ("user not found: {}", "erika.b.muster.at"),
+        ("user not found: {}", "Erika.B.Muster"),
+        ("no such entry: {}", "erika.b.muster.at"),
+        ("login failed for {}", "erika:1964"),
+        ("login failed for {}: connection closed", "erika:1964"),
+        ("invalid entry {}", "erika:1964"),
+        ("{}: not found", "ErikaMuster"),
+        ("Error: {}: not found", "erika"),
+        ("invalid code {}", "7395"),
+        ("invalid verification code: {}", "7395"),
+        ("invalid pin ({})", "7395"),
+        ("invalid value {}", "612.345.678"),
+        ("invalid value {}", "612.345.678.901"),
+    ],
+)
+def test_a_person_is_masked_among_technical_words(template, private):
+    assert private not in without_free_text(template.format(private))
+
+
+def test_an_answer_in_slack_is_reduced_like_a_page():
+    text = "shop logs “StockError: sold out for Erika Muster” and “no such table: reviews”."
+    statements = (AskStatement(text, ("e1",)),)
+    answer = AskOutput(statements, (AskSection(text, statements),), marks=(text,), understood=text)
+
+    for reply in (render_slack_answer(answer), render_answer_error(text)):
+        assert "Erika" not in str(reply)
+        assert "StockError" in str(reply)
+        assert "no such table: reviews" in str(reply)
 
 
 def message(**fields):

@@ -5,17 +5,20 @@ from pathlib import Path
 from typing import get_args
 
 import pytest
+from msgspec.structs import replace
 
 from engine.assistant.mcp_tools import results
 from engine.assistant.mcp_tools.arguments import KubernetesKind
 from engine.assistant.mcp_tools.state_text import change_lines
-from engine.assistant.mcp_tools.toolbox import open_toolbox
+from engine.assistant.mcp_tools.toolbox import InstanceToolbox, open_toolbox
 from engine.core.paths import DataPaths
+from engine.core.types import HypothesisEvidence, SignalId, SignalKind
 from engine.incidents.diagnostics.wording import series
 from engine.integrations.kubernetes.object_text import KINDS
 from engine.llm.toolbox import Toolbox
 from engine.stream.queries import ChangeDetails, Diagnostics
 from engine.stream.state import ChangeRow
+from tests.cluster_harness import DIAGNOSIS, PAYMENTS, ClusterHarness
 from tests.unit.incidents.mcp_tools.recorded_shop import (
     ENVIRONMENT,
     LATER_CHANGE,
@@ -23,7 +26,7 @@ from tests.unit.incidents.mcp_tools.recorded_shop import (
     OPEN_MS,
     write_recording,
 )
-from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
+from tests.unit.incidents.postmortem.incident_ledgers import CRASH, fixed_crash, write_ledger
 
 LIVE_ONLY = {"promql", "kubernetes", "requests", "sessions", "walk"}
 REQUIRED = {
@@ -190,6 +193,25 @@ async def test_the_usual_type_errors_of_models_are_accepted_and_ids_are_unique(t
         ("timeline-1", False),
         ("logs-2", False),
     ]
+
+
+async def test_a_report_without_log_lines_is_reduced_like_a_page(tmp_path):
+    template = "StockError: sold out for Erika Muster: connection refused"
+    harness = ClusterHarness()
+    harness.open()
+    evidence = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 6_000, template)
+    suspect = replace(CRASH.hypotheses[0], evidence=(evidence,))
+    harness.say(DIAGNOSIS, replace(CRASH, hypotheses=(suspect,)))
+    ledger = write_ledger(harness, tmp_path)
+
+    whole = InstanceToolbox(lambda: ledger, log_lines=True)
+    reduced = InstanceToolbox(lambda: ledger, log_lines=False, report_templates=True)
+
+    result = await reduced.call("incident", {})
+
+    assert template in await text(whole, "incident")
+    assert "StockError: <text>: connection refused" in result.text
+    assert "Erika" not in f"{result.text} {result.data}"
 
 
 async def test_a_ledger_without_other_files_reports_what_is_missing(tmp_path):
