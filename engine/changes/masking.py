@@ -22,7 +22,12 @@ from engine.core.redaction.names import (
     may_show_variable,
 )
 from engine.core.redaction.rules import credentials_in
-from engine.core.redaction.values import mask_unknown, mask_urls, unknown_values
+from engine.core.redaction.values import (
+    is_harmless_variable,
+    mask_unknown,
+    mask_urls,
+    unknown_values,
+)
 from engine.core.types import ChangeKind
 
 Redactor = Callable[[str], str]
@@ -300,7 +305,7 @@ def _secrets_of_text(text: str) -> Iterator[tuple[str, str]]:
 
 
 def _mask_variable(name: str, value: str) -> str:
-    if not may_show_variable(name, _bare(value)):
+    if not is_harmless_variable(name, _bare(value)):
         return MASK
     return mask_urls(_mask_named(_URL_PASSWORD.sub(rf"\1{MASK}@", value)), is_variable=True)
 

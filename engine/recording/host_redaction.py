@@ -24,10 +24,9 @@ from engine.core.redaction.names import (
     is_login,
     is_secret_file,
     is_secret_name,
-    may_show_variable,
 )
 from engine.core.redaction.rules import Level, credentials_in, label_level
-from engine.core.redaction.values import mask_unknown, mask_urls, mask_words
+from engine.core.redaction.values import is_harmless_variable, mask_unknown, mask_urls, mask_words
 from engine.host.kernel import is_table
 from engine.host.recording import HostRecording, StoredAnswer
 from engine.host.values import from_json, to_json
@@ -271,7 +270,7 @@ class HostRedactor:
             shown = self._secret(value)
         else:
             shown = mask_urls(value, self._unknown, is_variable=True)
-            if "." not in name and not may_show_variable(name, value):
+            if "." not in name and not is_harmless_variable(name, value):
                 shown = mask_words(shown, self._unknown)
             shown = self._settings(shown, "setting", name)
         self._edits[value] = shown

@@ -145,6 +145,14 @@ def may_show_variable(name: str, value: str) -> bool:
         return True
     if _LOGIN.fullmatch(value):
         return False
+    if announces_value(name, value):
+        return True
+    is_word = value.isalpha() and (value.islower() or value.isupper())
+    return is_word and len(value) <= MAX_UNKNOWN_WORD and not is_secret_name(value)
+
+
+def announces_value(name: str, value: str) -> bool:
+    """Check whether the name of a variable shows what its value is, as ``LOG_LEVEL`` does."""
     # The first word of a name such as DB_PHRASE does not show what the value is.
     words = _words(name)
     if _HARMLESS_WORDS.intersection(words[-1:]) or _HARMLESS_PREFIXES.intersection(words):
@@ -153,10 +161,7 @@ def may_show_variable(name: str, value: str) -> bool:
         return False
     if _JOINED_NAME.search(name) and re.fullmatch(r"[\w-]+", value):
         return True
-    if _CHOICE_WORDS.intersection(words[-1:]) and _KEYWORD.fullmatch(value):
-        return True
-    is_word = value.isalpha() and (value.islower() or value.isupper())
-    return is_word and len(value) <= MAX_UNKNOWN_WORD
+    return bool(_CHOICE_WORDS.intersection(words[-1:]) and _KEYWORD.fullmatch(value))
 
 
 def may_be_passphrase(name: str, value: str) -> bool:

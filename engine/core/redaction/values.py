@@ -7,7 +7,14 @@ identifiers that a setting's name announces. Anything else may be a password in 
 import re
 from collections.abc import Callable, Iterator
 
-from engine.core.redaction.names import MASK, MIN_SECRET_CHARS, announces_identifier, looks_random
+from engine.core.redaction.names import (
+    MASK,
+    MIN_SECRET_CHARS,
+    announces_identifier,
+    announces_value,
+    looks_random,
+    may_show_variable,
+)
 from engine.core.redaction.prose import is_technical
 
 Hider = Callable[[str], str]
@@ -77,6 +84,24 @@ _FILE_SYSTEM = re.compile(
 )
 """The paths and images in which operators and tools choose names such as ``nvme0n1``."""
 _PATH_KEY = re.compile(r"(?<=/)(?=[A-Za-z\d]*?[A-Za-z]\d+[A-Za-z])[A-Za-z\d]{6,}+(?![\w.-])")
+
+
+_USUAL_CHOICE = re.compile(
+    r"(?i)staging|sandbox|preview|canary|nightly|hourly|weekly|monthly|verbose|strict|lenient|relaxed|compact|classic|modern"
+    r"|medium|eleven|twelve|fifteen|twenty|thirty|hundred|english|german|french|spanish|gevent|eventlet|prefork|brotli"
+)
+"""The values of settings that are not in the vocabulary of errors."""
+
+
+def is_harmless_variable(name: str, value: str) -> bool:
+    """Check whether a variable may be shown. Under an unknown name, a word must be known and a long number round."""
+    if not may_show_variable(name, value):
+        return False
+    if len(value) < MIN_SECRET_CHARS or announces_value(name, value):
+        return True
+    if value.isdecimal():
+        return announces_identifier(name) or int(value) % 100 == 0 or int(value) % 1_024 == 0
+    return not value.isalpha() or is_technical(value) or bool(_USUAL_CHOICE.fullmatch(value))
 
 
 def mask_urls(text: str, hide: Hider = lambda _: MASK, *, is_variable: bool = False) -> str:

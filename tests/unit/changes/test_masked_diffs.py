@@ -330,3 +330,29 @@ def test_a_token_is_masked_in_an_address_without_a_plain_scheme(
 )
 def test_what_only_looks_like_an_address_with_a_token_stays(line: str) -> None:
     assert f"+{line}" in diff("", line).split("\n")
+
+
+@pytest.mark.parametrize("line", ["WLAN=marigold", "GATE=BLUEJAY", "DOOR=739514", "DOOR='7395146'"])
+def test_a_plain_word_or_number_is_masked_if_nothing_shows_what_it_is(line: str) -> None:
+    assert diff("", line, VARIABLES).endswith("=<secret>")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "PAGE_SIZE=ten",
+        "PAGE_SIZE=twelve",
+        "LOG_LEVEL=debug",
+        "DB_NAME=marigold",
+        "MAIL_PROVIDER=mailgun",
+        "TARGET=staging",
+        "SESSIONS=database",
+        "BATCH=250000",
+        "CHUNK=1048576",
+        "RENEW=604800",
+        "MAX_ROWS=739514",
+        "SMTP=2525",
+    ],
+)
+def test_an_ordinary_edit_of_a_variable_stays_visible(line: str) -> None:
+    assert f"+{line}" in diff("", line, VARIABLES).split("\n")

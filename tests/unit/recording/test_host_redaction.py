@@ -331,3 +331,9 @@ def test_an_id_that_equals_the_year_leaves_the_time_of_its_request():
     line = '::1 - - [01/Jan/2027:10:00:00 +0000] "GET /{} HTTP/1.1" 200 5'
 
     assert redacted(line.format(2027), path="/var/log/a.log") == [line.format(9000001)]
+
+
+def test_a_plain_word_or_number_in_a_variable_is_masked_as_in_a_diff():
+    template = "WLAN={}\0DOOR={}\0TARGET=staging\0BATCH=250000\0"
+
+    assert redacted(template.format("marigold", 739514)) == [template.format(*["<secret>"] * 2)]
