@@ -29,7 +29,7 @@ _HARMLESS = re.compile(
     r"|E(?:ACCES|PERM|PIPE|XIST|EXIST|INVAL|IO|ROFS|[MN]FILE|AGAIN|BUSY|ISDIR|DQUOT|PROTO|TIMEDOUT|(?:NO|CONN|ADDR|HOST|NET)[A-Z]+)"
     r"|(?:AH|ORA-|TNS-|MY-|P|TS|CS|E)\d{3,6}|HY\d{3}|\d\d[A-Z]\d\d|x509|utf-?8\w*"
     # Small numbers, quantities, versions, times, the addresses of servers, and calls
-    r"|-?\d{1,3}(?:\.\d{1,3})?|(?:[A-Z]+_)?\d\d?\.\d\d?(?:\.\d{1,3}){0,2}|\d+(?:\.\d+)?(?:[kKMG]i?B?|[mnµ]?s|%)"
+    r"|-?\d{1,3}(?:\.\d{1,3})?|(?:[A-Z]+_)?\d\d?\.\d\d?(?:\.\d{1,3}){0,2}(?:-\d\d?)?|\d+(?:\.\d+)?(?:[kKMG]i?B?|[mnµ]?s|%)"
     r"|0x[\da-f]{1,12}|\d\d:\d\d:[\d.,]+Z?|i/o|I/O|HTTP/[\d.]+|[\w.$:>\\*-]+\(\)"
     rf"|{_OCTET}(?:\.{_OCTET}){{3}}(?::\d{{1,5}})?|\[?[\da-f:]*:[\da-f]*\]?:\d{{1,5}}"
     r"|(?:[a-z\d-]+\.){2,}(?:com|net|org|io|test|local|internal|dev|app|cloud|svc)(?::\d{1,5})?"

@@ -57,7 +57,9 @@ Error: timed out waiting for orders:5432
 Error: connect ECONNREFUSED billing.example.de:443
 CardDeclined: invalid request
 exited with code 1603
-unsupported version 10.11.6
+unsupported version 10.11.6-2
+cannot use web:8000
+Permission denied: '/data/gitea-repositories'
 Permission denied: '/var/www/blog'
 Permission denied: '/var/lib/gitea/data'
 No space left on device: '/var/backups/blog.dump'
