@@ -5,7 +5,6 @@ class for the whole recording, so a replay counts the same routes.
 """
 
 import re
-from collections.abc import Set as AbstractSet
 
 from engine.checks.traffic.routes import MAX_DEPTH, METHODS, is_asset, segments_of
 from engine.core.redaction.prose import is_technical
@@ -23,7 +22,7 @@ _CONFIGURED = re.compile(r"(?<=/)[a-z]+(?:[-_][a-z]+)+")
 class PathStandIns:
     """The stand-ins for the segments of paths in one recording."""
 
-    def __init__(self, names: AbstractSet[str]) -> None:
+    def __init__(self, names: set[str]) -> None:
         """``names`` are the words that the inspection has used, which stay."""
         self._names = names
         self._kept = {"", "favicon.ico"}
