@@ -24,14 +24,14 @@ from engine.core.redaction.names import (
     is_login,
     is_secret_file,
     is_secret_name,
-    may_show_variable,
 )
 from engine.core.redaction.rules import Level, credentials_in, label_level
-from engine.core.redaction.values import mask_unknown, mask_urls, mask_words
+from engine.core.redaction.values import is_harmless_variable, mask_unknown, mask_urls, mask_words
 from engine.host.kernel import is_table
 from engine.host.recording import HostRecording, StoredAnswer
 from engine.host.values import from_json, to_json
 from engine.recording.host_anonymity import StandIns
+from engine.recording.request_paths import PathStandIns
 from engine.recording.stored_texts import LOG_LINE, VARIABLE, TextEditor, path_of
 
 MAX_REPEATED, MAX_COMMAND_CHARS = 1_024, 4_000
@@ -94,6 +94,7 @@ class HostRedactor:
         self._entry = cache(self._mask_entry)
         self._replacer = TextEditor(self._without_repeated)
         self._addresses = StandIns()
+        self._paths = PathStandIns(self._names)
 
     def recording(self, recording: HostRecording) -> HostRecording:
         """Return the redacted recording, and learn its secrets for later calls of ``value``."""
@@ -125,6 +126,8 @@ class HostRedactor:
         editor = TextEditor(learn)
         if (it.value and _NAMING.match(it.reading)) or it.reading == "test.page":
             self._names.update(_names_in(json.dumps(it.subject)))
+        if _FILES.match(it.reading) and not _is_log(it):
+            self._paths.learn(str(it.value))
         if path_of(it).endswith(("/cgroup", "/if_inet6")):
             self._names.update(_names_in(str(it.value).replace("\\n", " ")))
         elif it.reading.startswith(("aws.", "docker.", "tool.", "test.program")):
@@ -172,6 +175,7 @@ class HostRedactor:
         if text and _is_secret_field(name := name.lstrip(VARIABLE)):
             return self._under_secret_name(name, text)
         kind = "log" if name in _LOG_FIELDS else kind
+        text = self._paths.in_text(text) if kind == "log" else text
         if (edited := self._editor(kind).document(text)) is not None:
             return edited
         if len(parts := _CERTIFICATE.split(text)) > 1:  # A certificate is public.
@@ -201,6 +205,7 @@ class HostRedactor:
 
     def _mask_entry(self, entry: str) -> str:
         """Mask a line of a log, with the indented lines below it."""
+        entry = self._paths.in_text(entry)
         start = -1 if '"jid"' in entry else entry.find('{"')
         if start >= 0 and (edited := self._editor("log").document(entry[start:])) is not None:
             return self._entry(entry[:start]) + edited
@@ -265,7 +270,7 @@ class HostRedactor:
             shown = self._secret(value)
         else:
             shown = mask_urls(value, self._unknown, is_variable=True)
-            if "." not in name and not may_show_variable(name, value):
+            if "." not in name and not is_harmless_variable(name, value):
                 shown = mask_words(shown, self._unknown)
             shown = self._settings(shown, "setting", name)
         self._edits[value] = shown
