@@ -1,6 +1,6 @@
 """Decides whether a service has leaked memory, files or threads since a deployment. No I/O."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 
 from engine.changes.model import ChangeReadings, Resource
 from engine.changes.verdicts.blame import Judgement
@@ -9,6 +9,8 @@ from engine.core.types import ChangeVerdict, Figure
 
 MIN_LEAK = {Resource.MEMORY: 48 << 10, Resource.FILES: 24, Resource.TASKS: 24}
 """Less growth is no leak. One handle lost with each request reaches this before a verdict is due."""
+MIN_POSSIBLE_LEAK = MIN_LEAK | {Resource.FILES: 4, Resource.TASKS: 4}
+"""Less growth does not delay a healthy verdict. The memory of most new processes grows a little."""
 LEAK_LASTS_MS = 600_000
 """How long usage must grow before that is a leak, unless the resource is running out."""
 LEAK_FACTOR = 1.5
@@ -27,8 +29,10 @@ _METRICS = {
 
 def judge_leak(readings: ChangeReadings, running_out: Collection[Resource]) -> Judgement | None:
     """Return an unhealthy verdict if new growth has lasted, or its resource is ``running_out``."""
-    for resource in _grown(readings):
+    for resource in _grown(readings, MIN_LEAK):
         before, after = readings.usage[resource]
+        if after.peak < LEAK_FACTOR * before.peak:
+            continue
         # Caches also grow for a while, so the earlier state must have had as long to fill them.
         is_lasting = after.is_growing and min(after.growth_ms, before.span_ms) >= LEAK_LASTS_MS
         if is_lasting or resource in running_out:
@@ -40,7 +44,8 @@ def judge_leak(readings: ChangeReadings, running_out: Collection[Resource]) -> J
 
 def possible_leak(readings: ChangeReadings) -> Resource | None:
     """Return a resource whose use grows like a leak now, although it may still level off."""
-    return next((it for it in _grown(readings) if readings.usage[it][1].is_growing), None)
+    grown = _grown(readings, MIN_POSSIBLE_LEAK)
+    return next((resource for resource in grown if readings.usage[resource][1].is_growing), None)
 
 
 def growth_figures(readings: ChangeReadings, resource: Resource) -> tuple[Figure, Figure]:
@@ -52,10 +57,9 @@ def growth_figures(readings: ChangeReadings, resource: Resource) -> tuple[Figure
     )
 
 
-def _grown(readings: ChangeReadings) -> Iterator[Resource]:
-    """Yield the resources whose use has grown steadily and far, as it did not before."""
+def _grown(readings: ChangeReadings, min_growth: Mapping[Resource, int]) -> Iterator[Resource]:
+    """Yield the resources whose use has grown steadily by ``min_growth``, as it did not before."""
     for resource, (before, after) in readings.usage.items():
         is_new = before.peak and not (before.is_growing and 4 * before.per_ms >= after.per_ms)
-        is_large = after.growth >= MIN_LEAK[resource] and after.peak >= LEAK_FACTOR * before.peak
-        if is_new and is_large:
+        if is_new and after.growth >= min_growth[resource]:
             yield resource

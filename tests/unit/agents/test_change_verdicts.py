@@ -813,3 +813,15 @@ def test_a_restart_with_new_settings_is_judged_apart_from_code_that_has_worked(l
     site.execute()
     assert blamed(site) == [change.id]
     assert [it.restored for it in site.reverted] == [change.record.old]
+
+
+@pytest.mark.parametrize(("baseline", "per_s"), [(400, 2), (20, 0.25)])
+def test_a_leak_that_is_small_beside_its_baseline_is_not_healthy(
+    baseline: int, per_s: float
+) -> None:
+    site = DeployedSite()
+    site.open_files = lambda _: baseline
+    site.run(30, step_s=2)
+    change = site.deploy()
+    site.open_files = lambda age_s: baseline + round(per_s * age_s)
+    assert verdict_of(site, change) == (INCONCLUSIVE, Reason.POSSIBLE_LEAK)
