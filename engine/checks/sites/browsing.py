@@ -10,9 +10,10 @@ from engine.checks.sites.error_pages import (
     is_damaged,
     is_error_page,
     is_installer,
-    is_setup_path,
+    is_installer_path,
     is_unfinished,
     page_text,
+    resembles_installer,
 )
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.page_shapes import PageChange, compare_shapes, shape_of
@@ -148,7 +149,7 @@ def _next_hop(
         ):
             # The plain port of a site with TLS sends its visitors back to HTTPS.
             return to._replace(scheme="https") if site.is_tls else to
-        if is_setup_path(to.path):
+        if is_installer_path(to.path):
             return _unusable("a redirect to an installer")
         detail += " to a route that is not probed"
     is_from_proxy = route is None or not (route.kind is RouteKind.UPSTREAM or route.is_embedded)
@@ -193,13 +194,22 @@ def _compared(
 ) -> ProbeResult:
     """Judge the content of a page that has arrived whole. ``kind`` is its content type."""
     is_static = route is not None and route.kind is RouteKind.FILES
-    if "html" in kind and not is_static and is_installer(text, path * (path != target.path)):
+    is_generated, redirected_to = "html" in kind and not is_static, path * (path != target.path)
+    if is_generated and is_installer(text, redirected_to):
         return ProbeResult("HTTP 200, but the page is an installer", is_failure=True)
     if not text.strip() and "html" in kind and target.reason is RequestTest.FRONT_PAGE:
         was_filled = target.usual is not None
         return ProbeResult("an empty page with HTTP 200", is_missing=was_filled)
     shape, usual = shape_of(text, kind, path), target.usual
-    if usual is None or not (change := compare_shapes(usual, shape)):
+    change = compare_shapes(usual, shape) if usual else PageChange.NONE
+    is_known = usual is not None and not change and usual.path == shape.path
+    if is_generated and not is_known and resembles_installer(text, redirected_to):
+        # Only the loss of the usual page makes this an outage, and a person can accept either.
+        detail = "HTTP 200, but the page looks like an installer"
+        if change:
+            return ProbeResult(detail, is_failure=True, shape=shape, change=PageChange.REPLACED)
+        return result._replace(detail=detail, shape=shape, change=PageChange.REDESIGNED)
+    if not change:
         return result._replace(shape=shape)
     # A static file is what somebody has put there.
     if change is PageChange.COLLAPSED and not is_static:

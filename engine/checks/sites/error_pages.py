@@ -26,8 +26,16 @@ _BARE_ERROR = re.compile(
 
 
 _SETUP = r"(?:install(?:er|ation)?|set-?up|wizard|first-?run)"
-_SETUP_PATH = re.compile(rf"(?i)/(?:[a-z]+[_-]{_SETUP}|{_SETUP}(?:[_-][a-z]+)?)(?:[/.]|$)")
+_SETUP_PATH = re.compile(
+    rf"(?i)/(?:[a-z]+[_-]{_SETUP}|{_SETUP}(?:[_-][a-z]+)?|(?:register|create)-admin)(?:[/.]|$)"
+)
 _SETUP_TITLE = re.compile(rf"<title>[^<]{{0,200}}\b{_SETUP}\b".encode())
+_LOGIN_TITLE = re.compile(rb"<title>[^<]{0,200}\b(?:log|sign)[ -]?in\b")
+_STEP_TITLE = re.compile(rf"<title>(?:[^<]{{0,200}}[^\w\s])?\s*{_SETUP}\s*[^\w\s]".encode())
+"""A title of which one part, between separators, is only the name of the step."""
+_SETUP_REFERENCE = re.compile(
+    rf"""<script\b[^<>]{{0,300}}[/-]{_SETUP}\.js\b|href=["'][^<>"']{{0,100}}mw-config/""".encode()
+)
 _SCRIPT_PATH = re.compile(r"(?i)\.(?:php|aspx?|jsp|cgi)$")
 _POST_FORM = re.compile(rb"""<form\b[^<>]{0,500}\bmethod=["']?post""")
 _DATABASE_FIELD = re.compile(
@@ -91,9 +99,9 @@ def is_error_page(body: bytes, content_type: str) -> bool:
     return is_cut_off and b"</script>" not in end[found.end() :]
 
 
-def is_setup_path(path: str) -> bool:
-    """Check whether ``path`` has a name that installers use."""
-    return bool(_SETUP_PATH.search(path))
+def is_installer_path(path: str) -> bool:
+    """Check whether ``path`` is an installer's script, or only an installer's name."""
+    return _is_setup_script(path) or bool(re.fullmatch(rf"(?i)/{_SETUP}/?", path))
 
 
 def is_installer(body: bytes, redirected_to: str) -> bool:
@@ -103,13 +111,28 @@ def is_installer(body: bytes, redirected_to: str) -> bool:
     """
     if body.count(b"<a ") > MAX_INSTALLER_LINKS:
         return bool(_SETUP_TITLE.search(body)) and _asks_for_database(body)
-    has_form = bool(_POST_FORM.search(body))
-    if is_setup_path(redirected_to):
-        return has_form or bool(_SCRIPT_PATH.search(redirected_to)) or b"<script" in body
-    has_title = bool(_SETUP_TITLE.search(body))
-    return (
-        has_form and (has_title or _asks_for_database(body)) and bool(_PASSWORD_FIELD.search(body))
+    return _is_setup_script(redirected_to) or (
+        _has_password_form(body) and _asks_for_database(body)
     )
+
+
+def resembles_installer(body: bytes, redirected_to: str) -> bool:
+    """Check for an installer's title, path or files. A page that works may have them too."""
+    if body.count(b"<a ") > MAX_INSTALLER_LINKS or _LOGIN_TITLE.search(body):
+        return False
+    if _SETUP_PATH.search(redirected_to) and (_POST_FORM.search(body) or b"<script" in body):
+        return True
+    if _STEP_TITLE.search(body) or _SETUP_REFERENCE.search(body):
+        return True
+    return bool(_SETUP_TITLE.search(body)) and _has_password_form(body)
+
+
+def _is_setup_script(path: str) -> bool:
+    return bool(_SETUP_PATH.search(path) and _SCRIPT_PATH.search(path))
+
+
+def _has_password_form(body: bytes) -> bool:
+    return bool(_POST_FORM.search(body) and _PASSWORD_FIELD.search(body))
 
 
 def _asks_for_database(body: bytes) -> bool:

@@ -13,6 +13,8 @@ from enum import StrEnum
 import msgspec
 from msgspec.structs import replace
 
+from engine.checks.sites.menus import menu_of
+
 MAX_TAGS, MAX_PARTS = 20_000, 256
 MAX_LAYOUT_REPEATS = 2
 """An element that occurs more often belongs to a list, which may become empty."""
@@ -56,6 +58,8 @@ class PageShape(msgspec.Struct, frozen=True, omit_defaults=True):
     repeated: frozenset[int] = frozenset()
     assets: frozenset[int] = frozenset()
     has_script: bool = False
+    menu: frozenset[int] = frozenset()
+    """The pages to which its navigation links."""
 
 
 def shape_of(text: bytes, content_type: str, path: str) -> PageShape:
@@ -78,6 +82,7 @@ def shape_of(text: bytes, content_type: str, path: str) -> PageShape:
         repeated=_checksums(it for it, count in kinds.items() if count > MAX_LAYOUT_REPEATS),
         assets=_checksums((*scripts, *styles)),
         has_script=bool(scripts),
+        menu=menu_of(text),
     )
 
 

@@ -10,6 +10,7 @@ from engine.checks.sites.history import (
     ProbeHistory,
     ProbeResult,
 )
+from engine.checks.sites.menus import is_in_menu
 from engine.checks.sites.page_shapes import PageChange
 from engine.checks.sites.targets import PageTarget
 from engine.checks.traffic.findings import ROUTE_ERRORS, SITE_ERRORS, UPSTREAM_ERRORS
@@ -30,7 +31,7 @@ imprint index issues items library login main_page menu news overview page pages
 privacy product products profile projects search services shop signin store support tags team teams
 terms topics webmail wiki"""
 _VIEWS = frozenset(_VIEW_NAMES.split())
-"""The conventional names of pages that only show something. Any other page may act on a GET."""
+"""The conventional names of pages that only show something."""
 _ERROR_CHECKS = (ROUTE_ERRORS.id, SITE_ERRORS.id, UPSTREAM_ERRORS.id)
 
 
@@ -42,14 +43,16 @@ def visited_paths(
     now_ms: int,
 ) -> dict[str, int]:
     """Return the paths that may be probed, with their last visits. The ``chosen`` ones stay first."""
-    found = {}
+    found, front = {}, histories.get(f"{site.name}/")
+    menu = front.usual.menu if front and front.usual else ()
     for path, visited_ms in {**chosen, **{it.path: it.served_ms for it in common}}.items():
         past = histories.get(f"{site.name}{path}") or ProbeHistory()
         # It may need a login, or have been deleted.
         is_useless = past.result and not (past.is_down or past.result.is_complete)
         if is_useless and path != "/" and past.probed_ms - past.served_ms > UNSERVED_FOR_MS:
             continue
-        if now_ms - visited_ms < VISITED_FOR_MS and is_view(path):
+        is_harmless = is_view(path) or is_in_menu(path, menu, site.host_names)
+        if now_ms - visited_ms < VISITED_FOR_MS and is_harmless:
             found[path] = visited_ms
     return dict(list(found.items())[:MAX_CANDIDATES])
 

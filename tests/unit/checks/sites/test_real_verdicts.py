@@ -391,3 +391,47 @@ def test_a_leftover_route_is_a_warning_beside_a_working_application(server):
     assert f":{server.other.server_port}" in found.summary
     server.app.close()
     assert server.inspect().state == "down"
+
+
+SCRIPTED = b'<html><title>Club</title><div id="app"></div><script src="/app.js"></script></html>'
+
+
+def test_a_page_that_only_resembles_an_installer_is_a_warning_until_it_is_accepted(server):
+    server.app.pages["/"] = reply(302, b"", Location="/members/mfa-setup")
+    server.app.pages["/members/mfa-setup"] = reply(body=SCRIPTED)
+    assert server.start().inspect().state == "unknown"
+    wait_until(lambda: server.step(40_000) and server.result.findings)
+    [found] = server.result.findings
+    assert (found.severity, "accept club.test" in found.summary) == (FindingSeverity.WARNING, True)
+    server.accepted = frozenset({Acceptance("site:club.test", 1)})
+    assert not server.until("up")
+
+
+def test_such_a_page_in_place_of_the_usual_one_is_an_outage_until_it_is_accepted(server):
+    server.start().until("up")
+    server.app.pages["/"] = reply(302, b"", Location="/setup")
+    server.app.pages["/setup"] = reply(body=SCRIPTED)
+    assert server.until("down")[0].limit
+    server.accepted = frozenset({Acceptance("site:club.test", 1)})
+    assert not server.until("up")
+
+
+@pytest.mark.parametrize(
+    ("path", "markup", "is_requested"),
+    [
+        ("/kurse", '<nav><ul><li><a class="item" href="/kurse">x</a></ul></nav>', True),
+        ("/kurse/", "<nav><a href='https://club.test/kurse/'>x</a></nav>", True),
+        ("/kurse", '<nav><a href="https://other.test/kurse">x</a></nav>', False),
+        ("/klingeln", '<nav></nav><a href="/klingeln">x</a>', False),
+        ("/klingeln", '<nav><a rel="nofollow" href="/klingeln">x</a></nav>', False),
+        ("/klingeln", '<nav><a class="btn" href="/klingeln">x</a></nav>', False),
+        ("/sign-out", '<nav><a href="/sign-out">x</a></nav>', False),
+    ],
+    ids=range(7),
+)
+def test_a_popular_page_of_the_front_pages_menu_is_requested(server, path, markup, is_requested):
+    server.app.pages["/"] = reply(body=f"<html><body>{markup}</body></html>".encode())
+    server.start().visit(path)
+    server.until("up")
+    server.inspect()
+    assert server.app.probed - {"/"} == ({path} if is_requested else set())
