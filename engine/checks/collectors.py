@@ -49,7 +49,7 @@ def machine_collectors(
     yield from datastore_collectors(services, config.datastore, credentials_dir)
     yield from synthetic_collectors(services, config, synthetic or SyntheticInputs())
     yield from map(PluginCollector, config.command)
-    access_logs = TrafficCollector(config.traffic, traffic)
+    access_logs = TrafficCollector(config.traffic, traffic, state_dir)
     sockets = SocketCollector()
     if services:
         yield sockets

@@ -5,6 +5,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
+from pathlib import Path
 
 import msgspec
 
@@ -21,6 +22,8 @@ from engine.checks.model import (
     RequestTotals,
     RouteReading,
 )
+from engine.checks.stored_value import StoredValue
+from engine.checks.traffic.baselines import Baselines
 from engine.checks.traffic.catalogue import CHECKS
 from engine.checks.traffic.client_watch import ClientCount, ClientWatch
 from engine.checks.traffic.clients import ClientResolver, is_own_probe
@@ -73,6 +76,7 @@ PARSE_ERROR_SHOWN_MS = 60_000
 SITE_SPAN_MS = 300_000
 RANK_PAGES_MS = 3_000
 BLOCK_KEPT_MS = 5_000
+UPDATE_BASELINES_MS = 30_000
 MAX_FAILURE_COUNTS = 4_096
 ONCE_RECENT_MS = 300_000
 """A single run counts the requests of this period."""
@@ -103,6 +107,8 @@ class _Log:
     ) -> None:
         self.service = service
         self.command = command
+        self.key = service
+        """The name under which its baselines are stored."""
         self.source = source
         self.monitor = monitor
         self.skipped = 0
@@ -153,8 +159,17 @@ class TrafficCollector(Collector):
     checks = tuple(it.id for it in CHECKS)
     interval_s = deep_interval_s = 1.0
 
-    def __init__(self, settings: TrafficConfig, inputs: TrafficInputs | None = None) -> None:
-        """Create the collector without opening anything."""
+    def __init__(
+        self,
+        settings: TrafficConfig,
+        inputs: TrafficInputs | None = None,
+        state_dir: Path | None = None,
+    ) -> None:
+        """Create the collector without opening anything. The baselines are kept in ``state_dir``."""
+        self._file = StoredValue(state_dir, "durations.json", Baselines)
+        self._baselines: Baselines | None = None
+        """None before the first run, and in a single run, which judges a log only by its lines."""
+        self._stored_ms = 0
         inputs = inputs or TrafficInputs()
         self._settings = settings
         self._log_files = inputs.log_files
@@ -195,6 +210,8 @@ class TrafficCollector(Collector):
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read the new lines of all logs, and return the findings and the running totals."""
         with self._lock:
+            if self._baselines is None and not context.once:
+                self._baselines = self._file.load()
             new, old = context.system_map, self._map
             if (new.sites, new.services, new.upstreams) != (old.sites, old.services, old.upstreams):
                 self._map, self._sites = new, {}
@@ -202,10 +219,13 @@ class TrafficCollector(Collector):
             self._update_services(context)
             limit = MAX_LINES_PER_RUN // max(1, sum(it.is_busy for it in self._logs.values()))
             for log in self._logs.values():
+                self._attach_baselines(log)
                 self._read(log, context.now_ms, max(MIN_LINES_PER_LOG, limit))
                 for it in context.accepted - self._accepted:
                     accept_slow_routes(log.monitor, self._context(log, context.now_ms), it)
             self._accepted = context.accepted
+            if not 0 <= context.now_ms - self._stored_ms < UPDATE_BASELINES_MS:
+                self._store_baselines(context.now_ms)
             self.can_idle = not any(it.is_busy for it in self._logs.values())
             if self._counted_bin != context.now_ms // FINE_BIN_MS:
                 self._counted_bin = context.now_ms // FINE_BIN_MS
@@ -308,11 +328,27 @@ class TrafficCollector(Collector):
                 self._logs[key] = log
 
     def close(self) -> None:
-        """Close all log files."""
+        """Store the baselines, and close all log files."""
         with self._lock:
+            self._store_baselines(self._stored_ms, is_final=True)
             for log in self._logs.values():
                 if isinstance(log.source, AccessLogFiles):
                     log.source.close()
+
+    def _attach_baselines(self, log: _Log) -> None:
+        if self._baselines is not None:
+            log.monitor.baselines = self._baselines.logs.setdefault(log.key, {})
+
+    def _store_baselines(self, now_ms: int, *, is_final: bool = False) -> None:
+        if self._baselines is None:
+            return
+        self._stored_ms = now_ms
+        for log in self._logs.values():
+            log.monitor.update_baselines()
+        self._baselines.forget_unused(now_ms)
+        used = {key: routes for key, routes in self._baselines.logs.items() if routes}
+        essentials = self._accepted, {key: set(routes) for key, routes in used.items()}
+        self._file.save(Baselines(used), None if is_final else essentials, now_ms)
 
     def _empty_reason(self, *, once: bool) -> str:
         if not any(it.has_requests for it in self._logs.values()):
@@ -477,7 +513,7 @@ class TrafficCollector(Collector):
         log = _Log(
             service.name, shlex.join(command), source, LogMonitor(self._settings, self._slo_ms)
         )
-        log.path = files[0].path
+        log.path, log.key = files[0].path, f"{service.name} {name}"
         log.declare((found.declared or {}).get(name))
         tail_bytes = min(BACKLOG_BYTES, MAX_BACKLOG_BYTES // len(found.files))
         try:
@@ -510,6 +546,7 @@ class TrafficCollector(Collector):
         log.has_backlog = bool(requests)
         log.attribute(requests, self._sites_of(log.service))
         self._note_pages(log, requests, min(written_ms, context.now_ms))
+        self._attach_baselines(log)
         log.monitor.replay(requests, min(written_ms, context.now_ms))
         if context.once:
             recent = log.monitor.site.history.between(

@@ -157,6 +157,16 @@ class CusumTest:
         """The share of bad requests in the baseline."""
         return self._bad / self._all if self._all else 0.0
 
+    @property
+    def baseline(self) -> tuple[float, float]:
+        """The bad requests and all requests in the baseline."""
+        return self._bad, self._all
+
+    def restore(self, baseline: tuple[float, float]) -> None:
+        """Continue from an earlier ``baseline``, so that the log's first requests are tested too."""
+        self._bad, self._all = baseline
+        self._learning_until_ms = 0
+
     def update(self, now_ms: int, outcomes: Outcomes, served_ms: int) -> None:
         """Add the ``outcomes`` of one reading. Call this also without requests during an episode.
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from engine.checks.traffic.baselines import Baseline
 from engine.checks.traffic.clients import (
     MAX_CLIENTS,
     ClientResolver,
@@ -108,6 +109,7 @@ class Series:
     def __init__(self, first_ms: int, now_ms: int, *, is_route: bool = False) -> None:
         self.errors = CusumTest(ERROR_RISES, ERROR_DURATION_MS, first_ms, needs_success=is_route)
         self.latency = CusumTest(SLOW_RISES, SLOW_DURATION_MS, first_ms, needs_success=is_route)
+        self._is_route = is_route
         self.tests = (self.errors, self.latency)
         self.history = TrafficHistory()
         self.first_ms = self.last_ms = now_ms
@@ -120,25 +122,38 @@ class Series:
         self.unserved_clients: set[int] = set()
         """The clients whose requests failed before any succeeded."""
         self.mean_ms = 0.0
-        self._timed = 0
+        self._timed = self._restored_ms = 0
+
+    @property
+    def baseline(self) -> Baseline | None:
+        """The usual durations, once enough requests have shown them."""
+        until_ms, slow = max(self.last_ms, self._restored_ms), self.latency.baseline
+        requests = self._timed if self._is_route else slow[1]
+        found = Baseline(self.mean_ms, self._timed, until_ms, slow)
+        return found if requests >= MIN_TIMED_REQUESTS else None
+
+    def restore(self, baseline: Baseline) -> None:
+        """Continue from ``baseline``. A log's earlier lines, which are read again, do not change it."""
+        self.mean_ms, self._timed, self._restored_ms, slow = baseline
+        self.latency.restore(slow)
 
     @property
     def slow_limit_ms(self) -> float:
         """The duration above which a request of this route is unusually slow."""
         return max(MIN_SLOW_MS, SLOW_FACTOR * self.mean_ms)
 
-    def is_unusually_slow(self, duration_ms: int) -> bool:
+    def is_unusually_slow(self, duration_ms: int, at_ms: int) -> bool:
         """Compare ``duration_ms`` with the route's mean, and update the mean unless it is rising."""
         is_long = duration_ms > MIN_SLOW_MS and duration_ms > self.slow_limit_ms
         is_slow = is_long and self._timed >= MIN_TIMED_REQUESTS
-        if not is_slow:
+        if not (is_slow or at_ms < self._restored_ms):
             self._timed += self._timed < MEAN_OVER_REQUESTS
             self.mean_ms += (duration_ms - self.mean_ms) / self._timed
         return is_slow
 
     def accept_durations(self) -> None:
         """Learn the mean duration again from the next requests."""
-        self._timed = 0
+        self._timed = self._restored_ms = 0
 
     def update(self, now_ms: int, reading: Reading | None, weight: float, served_ms: int) -> None:
         """Add ``reading``, or None without requests. ``served_ms`` is the log's last success."""
@@ -186,6 +201,8 @@ class LogMonitor:
         """Count a request as slow if it takes longer than ``slo_ms``. With 0, no request is slow."""
         self.site = Series(0, 0)
         self.routes: dict[str, Series] = {}
+        self.baselines: dict[str, Baseline] = {}
+        """The durations with which new series start, as of the last ``update_baselines``."""
         self.upstreams: dict[str, Series] = {}
         self.sites: dict[str, Series] = {}
         """The sites that the lines of a shared log name."""
@@ -380,7 +397,7 @@ class LogMonitor:
     ) -> _Destination:
         """Return where a user's request counts, and add its route and its upstream if they are new."""
         if self._first_ms is None:
-            self._first_ms, self.site = now_ms, Series(now_ms, now_ms)
+            self._first_ms, self.site = now_ms, self._new_series("site", "", now_ms, now_ms)
         is_served = request.status < ABANDONED
         name = self._table.route_of(request.method, kind.shape, is_served=is_served)
         route = self._route_on(request.site, name)
@@ -412,7 +429,7 @@ class LogMonitor:
                 series.served_hosts.add(self.only_site or request.host)
             _note_good(cell.errors, client)
             if is_timed:
-                is_slow = series.is_unusually_slow(duration_ms)
+                is_slow = series.is_unusually_slow(duration_ms, now_ms)
                 if is_slow and duration_ms >= max(TIMEOUT_MS, self._slo_ms):
                     cell.failed += 1
                 else:
@@ -436,11 +453,17 @@ class LogMonitor:
         _note_bad(cell.errors, client, (route, upstream, status), _evidence_of(request, series))
         cell.errors.unanswered += status in UNANSWERED_STATUSES
 
+    def _new_series(self, kind: str, name: str, first_ms: int, now_ms: int) -> Series:
+        series = Series(first_ms, now_ms, is_route=kind == "route")
+        if baseline := self.baselines.get(f"{kind} {name}"):
+            series.restore(baseline)
+        return series
+
     def _new_route(self, route: str, request: Request, first_ms: int, now_ms: int) -> Series:
         """Add a route. It has worked if it did so before it gained or lost the name of its site."""
         name, site = without_site(route), site_of(route)
         if site:
-            self.sites.setdefault(site, Series(first_ms, now_ms))
+            self.sites.setdefault(site, self._new_series("site", site, first_ms, now_ms))
             plain = self.routes.get(name)
             earlier = [plain] if plain and plain.served_hosts & {"", site, request.host} else []
         else:
@@ -448,7 +471,7 @@ class LogMonitor:
                 [self.only_site or request.host] if self.only_site or request.host else self.sites
             )
             earlier = [it for each in sites if (it := self.routes.get(on_site(name, each)))]
-        series = self.routes[route] = Series(first_ms, now_ms, is_route=True)
+        series = self.routes[route] = self._new_series("route", route, first_ms, now_ms)
         series.is_served = any(it.is_served for it in earlier)
         for test in earlier[0].tests if len(earlier) == 1 else ():
             test.reset()  # The former name gets no request that could show a recovery.
@@ -468,7 +491,7 @@ class LogMonitor:
         if name not in self.upstreams:
             if len(self.upstreams) >= (MAX_SITES if name.startswith(ROUTED) else MAX_UPSTREAMS):
                 return ""
-            self.upstreams[name] = Series(first_ms, now_ms)
+            self.upstreams[name] = self._new_series("upstream", name, first_ms, now_ms)
         return name
 
     def _expire(self, now_ms: int) -> None:
@@ -490,6 +513,16 @@ class LogMonitor:
         self.upstreams = {
             k: it for k, it in self.upstreams.items() if now_ms - it.last_ms <= idle_ms
         }
+
+    def update_baselines(self) -> None:
+        """Copy the usual durations of each series into ``baselines``."""
+        sites = {"": self.site, **self.sites} if self.routes else {}
+        for kind, table in (("route", self.routes), ("upstream", self.upstreams), ("site", sites)):
+            for name, series in table.items():
+                if baseline := series.baseline:
+                    self.baselines[f"{kind} {name}"] = baseline
+                else:
+                    self.baselines.pop(f"{kind} {name}", None)
 
     def unserved_routes(self) -> Iterable[tuple[str, Series]]:
         """Yield the routes for which every request has failed."""

@@ -2,6 +2,7 @@
 
 import random
 from collections.abc import Callable
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -39,6 +40,13 @@ class Site:
         self.collector = TrafficCollector(TrafficConfig(), TrafficInputs([self.stream], slo_ms=500))
         self.result = CollectorResult()
         self.accepted = frozenset[Acceptance]()
+
+    def restart_monitor(self, state_dir: Path) -> "Site":
+        self.collector.close()
+        self.stream = AccessLogStream("proxy", "docker logs proxy")
+        inputs = TrafficInputs([self.stream], slo_ms=500)
+        self.collector = TrafficCollector(TrafficConfig(), inputs, state_dir)
+        return self
 
     def second(self, fault: Fault | None = None) -> list[CheckFinding]:
         """Simulate one second, and return the findings that would notify."""
@@ -204,6 +212,26 @@ def test_slowness_becomes_normal_only_when_a_person_accepts_it() -> None:
     assert [it.check for it in found] == ["traffic.latency"]
     site.accepted = frozenset({Acceptance("service:web", 2)})
     assert not [site.second(slow) for _ in range(60)][-1]
+
+
+def test_a_restart_neither_makes_slowness_normal_nor_forgets_its_acceptance(tmp_path: Path) -> None:
+    slow, site = change(ms=2_700), Site().restart_monitor(tmp_path).stays_quiet(120)
+    site.finds(25, slow)
+    assert site.restart_monitor(tmp_path).finds(60, slow).check == "traffic.latency"
+    site.accepted = frozenset({Acceptance("service:web", 1)})
+    assert not [site.second(slow) for _ in range(60)][-1]
+    site.accepted = frozenset()
+    site.restart_monitor(tmp_path).stays_quiet(60, slow)
+
+
+def test_a_single_run_reads_no_stored_durations(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("engine.checks.stored_value._read", pytest.fail)
+    site = Site().restart_monitor(tmp_path)
+    site.collector.collect(CheckContext(now_ms=site.now_ms, once=True))
+    site.collector.close()
+    assert not list(tmp_path.iterdir())
 
 
 def test_a_route_that_is_always_slow_is_quiet() -> None:
