@@ -9,7 +9,7 @@ import sqlite3
 import zlib
 from bisect import bisect_left, bisect_right
 from collections.abc import Generator, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -52,6 +52,7 @@ CREATE TABLE IF NOT EXISTS runs (
     id INTEGER PRIMARY KEY, seen_ms INTEGER NOT NULL, service TEXT NOT NULL, pid INTEGER NOT NULL,
     release TEXT NOT NULL
 ) STRICT;
+CREATE TABLE IF NOT EXISTS stops (since_ms INTEGER PRIMARY KEY, until_ms INTEGER NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS incidents (
     incident TEXT PRIMARY KEY, first INTEGER NOT NULL, last INTEGER NOT NULL
 ) STRICT;
@@ -68,6 +69,9 @@ _ALERT, _LINE, _COMMITS, _FELT, _CHANGES = "alert", "line", "commits", "felt", "
 _BEGAN, _SERVED = "began", "served"
 MAX_PROCESS_CHANGES = 10_000
 """Maximum number of stored process and release changes: months of them, in half a megabyte."""
+MIN_STOP_MS = 60_000
+"""A longer time between two snapshots means that the engine did not run."""
+MAX_STOPS = 10_000
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(ScreenState)
 
@@ -82,6 +86,8 @@ class StateHistory:
         """Open the file at ``path``. A damaged file is moved aside, since the history is not evidence."""
         self._path = path
         self._db, self._runs = open_rebuildable(path, self._open)
+        self._seen_ms = _newest_ms(self._db)
+        """The Unix time of the last snapshot, also if it could not be stored."""
         self._kept_ms = -IDLE_RECORD_INTERVAL_MS
         self._beside: set[tuple[str, str, str, str]] = set()
         self.dropped = 0
@@ -103,7 +109,10 @@ class StateHistory:
         if now_ms - self._kept_ms < (IDLE_RECORD_INTERVAL_MS if is_idle else RECORD_INTERVAL_MS):
             return
         self._kept_ms = now_ms
+        before_ms, self._seen_ms = self._seen_ms, state.at_ms or self._seen_ms
         try:
+            if before_ms and state.at_ms - before_ms > MIN_STOP_MS:
+                self._keep_stop(before_ms, state.at_ms)
             newest = self._db.execute(
                 "INSERT INTO sightings (seen_ns, state) VALUES (?, ?)", (now_ns, _packed(state))
             ).lastrowid
@@ -117,6 +126,15 @@ class StateHistory:
             self.dropped += 1
             self._db = recreate_database(self._db, self._path, _SCHEMA)
             self._runs.clear()
+
+    def _keep_stop(self, since_ms: int, until_ms: int) -> None:
+        """Store a gap between snapshots, which outlasts the snapshots themselves."""
+        self._db.execute("INSERT OR REPLACE INTO stops VALUES (?, ?)", (since_ms, until_ms))
+        self._db.execute(
+            "DELETE FROM stops WHERE since_ms <= "
+            "(SELECT since_ms FROM stops ORDER BY since_ms DESC LIMIT 1 OFFSET ?)",
+            (MAX_STOPS,),
+        )
 
     def _keep_incident(self, state: ScreenState, newest: int) -> None:
         """Link the newest snapshot to the incident on screen, so that the snapshot is kept longer.
@@ -292,6 +310,25 @@ def read_process_changes(path: Path) -> list[ProcessChange]:
             return [ProcessChange(*row) for row in rows]
     except sqlite3.DatabaseError:
         return []
+
+
+def read_stops(path: Path, now_ms: int) -> list[tuple[int, int]]:
+    """Return the periods in which the engine did not run. An end of 0 means that one continues."""
+    stops: list[tuple[int, int]] = []
+    with suppress(sqlite3.DatabaseError), open_sqlite_readonly(path, ROW_BYTES) as database:
+        if 0 < (newest_ms := _newest_ms(database)) < now_ms - MIN_STOP_MS:
+            stops.append((newest_ms, 0))
+        # The file of an earlier release has no such table.
+        stops += database.execute("SELECT since_ms, until_ms FROM stops")
+    return stops
+
+
+def _newest_ms(database: sqlite3.Connection) -> int:
+    """Return the Unix time of the newest snapshot, or 0 if it is missing or damaged."""
+    with suppress(sqlite3.DatabaseError, zlib.error, msgspec.DecodeError, Malformed, TypeError):
+        for (blob,) in database.execute("SELECT state FROM sightings ORDER BY id DESC LIMIT 1"):
+            return _unpacked(blob).at_ms
+    return 0
 
 
 def read_incident_details(path: Path) -> dict[str, OffLedgerDetails]:

@@ -47,7 +47,7 @@ from engine.incidents.postmortem.template import DocumentFormat, render_postmort
 from engine.incidents.proposals.text_store import read_proposal_texts
 from engine.incidents.replay_frames import frames_of
 from engine.incidents.runbooks.instance_search import data_dir_of_ledger, runbook_for
-from engine.incidents.state_history import read_between, read_incident_details
+from engine.incidents.state_history import read_between, read_incident_details, read_stops
 from engine.incidents.stored_queries import StoredQueries
 from engine.stream import queries
 from engine.stream.past_incidents import PastIncident
@@ -260,7 +260,9 @@ class IncidentHistory:
                 for period in self._outages(row, beside.get(row.key, NO_EXTRA_DETAILS))
             ]
         period = (self._first_start_ms(), now_ms)
-        return reliability(rows, outages, period, days, zone_at(now_ms), is_probed=is_probed)
+        states, zone = self._fold.path.with_name(STATE_HISTORY_FILE_NAME), zone_at(now_ms)
+        stops = read_stops(states, now_ms) if states.is_file() else ()
+        return reliability(rows, outages, period, days, zone, is_probed=is_probed, stops=stops)
 
     def _first_start_ms(self) -> int:
         """Return when the instance was created. A quiet swarm writes its first entry up to an hour later."""

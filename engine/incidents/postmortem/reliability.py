@@ -19,8 +19,7 @@ _BY_PROBE = "Availability is the share of time in which the SLO probe succeeded.
 _NOT_MEASURED = "Availability is not measured, because no requests are counted."
 _BY_INCIDENTS = (
     "Availability is the share of time without an incident in which probes or user requests "
-    "failed, since Incident Commander first started. If it was stopped later, that time counts as "
-    "available."
+    "failed, while Incident Commander was running."
 )
 
 
@@ -32,6 +31,7 @@ def reliability(
     zone: tzinfo,
     *,
     is_probed: bool,
+    stops: Iterable[tuple[int, int]] = (),
 ) -> IncidentHistory:
     """Return the incidents and the figures of the last ``days`` calendar days in ``zone``.
 
@@ -42,6 +42,7 @@ def reliability(
         days: The number of days, including the current one.
         zone: The time zone in which a day begins.
         is_probed: Whether ``outages`` come from a continuous probe, and not from the incidents.
+        stops: The periods in which the engine did not run. An end of 0 means that one continues.
     """
     began_ms, now_ms = recorded
     today = datetime.fromtimestamp(now_ms / 1_000, zone)
@@ -49,6 +50,12 @@ def reliability(
     ages = range(max(1, min(days, MAX_DAYS)) - 1, -1, -1)
     starts = [round((today - timedelta(days=it)).timestamp() * 1_000) for it in ages]
     down = merged(outages, now_ms)
+    # An engine whose disk is full looks stopped too, so an unconfirmed stop hides no outage.
+    failed_ms = down[-1][1] if down else 0
+    stopped = merged(
+        ((since if end else max(since, failed_ms), end) for since, end in stops), now_ms
+    )
+    down_or_stopped = merged((*down, *stopped), now_ms)
     began_ms = min([began_ms or now_ms, *(it.opened_ms for it in rows)])
     listed = [
         _as_of(it, now_ms)
@@ -61,12 +68,14 @@ def reliability(
         opened = [it for it in listed if from_ms <= it.opened_ms < to_ms]
         lasted = [it.ended_ms - it.opened_ms for it in opened if _has_recovery(it)]
         first_ms, last_ms = max(from_ms, began_ms), min(to_ms, now_ms)
-        down_ms = sum(max(0, min(end, last_ms) - max(since, first_ms)) for since, end in down)
+        stopped_ms = _overlap_ms(stopped, first_ms, last_ms)
+        down_ms = _overlap_ms(down_or_stopped, first_ms, last_ms) - stopped_ms
+        monitored_ms = last_ms - first_ms - stopped_ms
         return HistoryDay(
             from_ms,
             len(opened),
             sum(lasted) // len(lasted) if lasted else None,
-            1 - down_ms / (last_ms - first_ms) if last_ms > first_ms else None,
+            1 - down_ms / monitored_ms if monitored_ms > 0 else None,
         )
 
     total = figures(starts[0], now_ms + 1)
@@ -91,6 +100,10 @@ def without_availability(history: IncidentHistory) -> IncidentHistory:
     if history.availability != 1:
         return replace(history, days=days)
     return replace(history, days=days, availability=None, method=_NOT_MEASURED)
+
+
+def _overlap_ms(periods: Iterable[tuple[int, int]], from_ms: int, to_ms: int) -> int:
+    return sum(max(0, min(end, to_ms) - max(since, from_ms)) for since, end in periods)
 
 
 def _has_recovery(row: PastIncident) -> bool:
