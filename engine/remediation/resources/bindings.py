@@ -56,6 +56,12 @@ def has_no_manager(binding: Binding | None) -> bool:
     return isinstance(binding, OrchestratorBinding) and binding.is_monitored_only
 
 
+def is_process_without_port(binding: Binding | None) -> bool:
+    """Check for a process without a manager that listens on neither a port nor a socket."""
+    listens = getattr(binding, "port", 0) or getattr(binding, "socket", "")
+    return has_no_manager(binding) and not listens
+
+
 def is_in_cluster(binding: Binding | None) -> bool:
     """Check whether a service is a workload of a cluster."""
     return isinstance(binding, OrchestratorBinding) and binding.is_in_cluster

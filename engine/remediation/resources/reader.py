@@ -80,6 +80,8 @@ class ServiceStateReader:
         self._releases = ReleaseHistory({name: it.changes for name, it in self._known.items()})
         self.dials = ParameterReader(bindings, memory, clock)
         """The reader of user-defined runtime parameters."""
+        self.is_stop: Callable[[str, ObservedState], bool] = lambda _service, _seen: False
+        """Gets each poll of a process without a manager, and returns whether a person has ended it."""
         self.on_change: Callable[[], object] = lambda: None
         """Called when a poll finds a different status, apart from resource usage."""
         self._newest: dict[str, ServiceStatus] = {}
@@ -281,6 +283,8 @@ class ServiceStateReader:
             self._say(service, str(seen), seen.mend)
             return None
         self._say(service, "")
+        if self.is_monitored_only(service) and self.is_stop(service, seen):
+            seen = replace(seen, on_purpose=True)
         self._speaks[service] = seen.speaks
         self._containers[service] = seen.containers or tuple(("", it) for it in seen.processes)
         self._revisions[service] = seen.revision

@@ -16,10 +16,17 @@ from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.platforms.cluster_maps import CLUSTER_MAPS, ClusterMap
-from engine.remediation.resources.bindings import LocalBinding, in_cloud, on_this_machine
+from engine.platforms.observed_state import ObservedState
+from engine.remediation.resources.bindings import (
+    LocalBinding,
+    in_cloud,
+    is_process_without_port,
+    on_this_machine,
+)
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.checks.check_service import run_checks, service_targets
 from engine.server.checks.peer_exchange import PeerExchange
+from engine.server.checks.session_processes import SessionProcesses
 from engine.server.delivery.evidence_recorder import EvidenceRecorder
 from engine.server.walks.walked_services import monitored_services
 from engine.topology.announcements import announcement_of
@@ -37,6 +44,7 @@ class MachineMonitor:
         self._paths, self._clock, self._evidence = paths, clock, evidence
         self._current: tuple[Manifest, EngineSettings, ServiceStateReader] | None = None
         self._started_with: object = None
+        self._sessions = SessionProcesses(paths.actuator / STATE_DIRECTORY)
         self._streams: list[AccessLogStream] = []
         self._checks: CheckScheduler | None = None
         self._task: asyncio.Task[None] | None = None
@@ -70,6 +78,13 @@ class MachineMonitor:
             return None
         return announcement_of(memory, {it.service for it in self._checks.report.traffic})
 
+    def _is_stop(self, service: str, seen: ObservedState) -> bool:
+        """Check whether a process in a terminal has ended, and nothing is known to use it."""
+        if not self._sessions.has_ended(service, seen):
+            return False
+        references = self.references
+        return references is None or not references.needed({service}, deleted=())
+
     def _map_collector(self) -> MapCollector | None:
         found = self._checks.collector(MapCollector.name) if self._checks else None
         return found if isinstance(found, MapCollector) else None
@@ -87,6 +102,12 @@ class MachineMonitor:
         if previous is not None:
             reader.continue_from(previous[2])
         listed = settings_of(self._paths)
+        discovered = {spec.name for spec in manifest.service if spec.found}
+        discovered -= listed.resources.keys() if listed else set()
+        self._sessions.follow(
+            {name for name in discovered if is_process_without_port(settings.resources.get(name))}
+        )
+        reader.is_stop = self._is_stop
         written = (listed, manifest.objective)
         if written != self._started_with or self._checks is None:
             await self.aclose()

@@ -29,6 +29,7 @@ from engine.host.processes import proc_link
 from engine.platforms.definitions import Definition
 from engine.platforms.discovered import DiscoveredService, DiscoveryResult
 from engine.remediation.resources.bindings import has_no_manager
+from engine.server.checks.session_processes import TERMINALS
 from engine.server.discovery.host_definitions import (
     QUERY_ERRORS,
     is_undefined,
@@ -119,7 +120,7 @@ class HostScanner:
 
     def _is_ad_hoc(self, key: str, service: DiscoveredService) -> bool:
         if has_no_manager(binding_of(service.resource)):
-            return proc_link(service.pid, "fd/1").startswith(("/dev/pts/", "/dev/tty"))
+            return proc_link(service.pid, "fd/1").startswith(TERMINALS)
         return self._known[key].definition.is_interactive and not service.ports
 
     async def _search_health(

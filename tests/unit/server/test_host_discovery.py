@@ -365,6 +365,46 @@ async def test_the_end_of_a_discovered_process_is_a_crash_although_nothing_uses_
     assert status.life.state is ProcessLifecycleState.DEAD
 
 
+@pytest.mark.parametrize(
+    ("port", "in_terminal", "is_called", "expected"),
+    [
+        (0, True, False, "STOPPED"),
+        (1, True, False, "DEAD"),
+        (0, False, False, "DEAD"),
+        (0, True, True, "DEAD"),
+    ],
+)
+async def test_the_end_of_an_unused_process_in_a_terminal_is_a_stop_also_after_a_restart(
+    host, tmp_path, monkeypatch, port, in_terminal, is_called, expected
+):
+    host.configure(f"[checks]\nhost = false\n{WEB}{DB}")
+    host.start("chat", type="process", program="node", port=port)
+    await host.after()
+    references = References(configured=WEB_TO_CHAT if is_called else frozenset())
+    monkeypatch.setattr(MachineMonitor, "references", references)
+    paths, clock = DataPaths(tmp_path / "data"), SystemClock()
+    paths.actuator.mkdir(parents=True)
+    prepare(tmp_path / "shop.toml", paths)
+    controller, terminal = os.openpty()
+    process = await asyncio.create_subprocess_exec(
+        "cat", stdin=-1, stdout=terminal if in_terminal else -3
+    )
+    try:
+        for has_run in (True, False):
+            async with aclosing(MachineMonitor(paths, clock, None)) as monitor:
+                with closing(ExecutorStore(paths.hands)) as store:
+                    reader = ServiceStateReader(host.effective.resources, store, clock)
+                    await monitor.follow(host.effective, host.fleet, reader, ())
+                    if has_run:
+                        reader._take("chat", ObservedState(True, "1", process.pid))
+                    status = reader._take("chat", ObservedState(False, exit="the process is gone"))
+            assert status.life.state is ProcessLifecycleState[expected]
+    finally:
+        await process.communicate(b"")
+        os.close(controller)
+        os.close(terminal)
+
+
 def test_connect_writes_its_own_scope_and_saves_a_call_to_a_new_service(host):
     table = discovery_table_text(DiscoveryOptions(("systemd", "prometheus")), host.listed.values())
     host.configure(table.removeprefix("[discovery]") + WEB)
