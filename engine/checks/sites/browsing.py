@@ -200,7 +200,7 @@ def _compared(
     if not text.strip() and "html" in kind and target.reason is RequestTest.FRONT_PAGE:
         was_filled = target.usual is not None
         return ProbeResult("an empty page with HTTP 200", is_missing=was_filled)
-    shape, usual = shape_of(text, kind, path), target.usual
+    shape, usual = shape_of(text, kind, path, target.site.host_names), target.usual
     change = compare_shapes(usual, shape) if usual else PageChange.NONE
     is_known = usual is not None and not change and usual.path == shape.path
     if is_generated and not is_known and resembles_installer(text, redirected_to):

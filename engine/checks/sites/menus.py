@@ -5,7 +5,7 @@ Crawlers and prefetching browsers follow such links unasked, so a site cannot le
 
 import re
 import zlib
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 MAX_LINKS, MAX_MENUS, MAX_MENU_BYTES = 64, 8, 64 << 10
 _MENU_START = re.compile(rb"<nav[\s>]")
@@ -24,24 +24,22 @@ toggle trigger unlock unsubscribe update upvote vote"""
 _ACTIONS = frozenset(_ACTION_NAMES.split())
 
 
-def menu_of(text: bytes) -> frozenset[int]:
-    """Return a checksum for each plain link in the ``nav`` elements of a ``page_text``."""
+def menu_of(text: bytes, host_names: Collection[str]) -> frozenset[int]:
+    """Return a checksum for each plain link to its own site in the ``nav`` of a ``page_text``."""
     found: list[int] = []
     for start in list(_MENU_START.finditer(text))[:MAX_MENUS]:
         menu, end, _ = text[start.end() : start.end() + MAX_MENU_BYTES].partition(b"</nav>")
         for attributes in _LINK.findall(menu) if end else ():
             target = _TARGET.search(attributes)
-            if target and not _CONTROL.search(attributes):
-                found.append(_checksum((target[1] or b"").decode(), target[2].decode()))
+            if target is None or _CONTROL.search(attributes):
+                continue
+            if not target[1] or target[1].decode() in host_names:
+                found.append(zlib.crc32(target[2]))
     return frozenset(found[:MAX_LINKS])
 
 
-def is_in_menu(path: str, menu: Collection[int], host_names: Iterable[str]) -> bool:
-    """Check whether ``menu`` links to ``path`` on its own site, and the path names no action."""
+def is_in_menu(path: str, menu: Collection[int]) -> bool:
+    """Check whether ``menu`` links to ``path``, and the path names no action."""
     if not _ACTIONS.isdisjoint(re.findall(r"[a-z]+", path.lower())):
         return False
-    return any(_checksum(host, path) in menu for host in ("", *host_names))
-
-
-def _checksum(host: str, path: str) -> int:
-    return zlib.crc32(f"{host}{path}".lower().encode(errors="replace"))
+    return zlib.crc32(path.lower().encode(errors="replace")) in menu

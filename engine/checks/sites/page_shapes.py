@@ -7,7 +7,7 @@ layout, and a redesign replaces it.
 import re
 import zlib
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from enum import StrEnum
 
 import msgspec
@@ -62,8 +62,10 @@ class PageShape(msgspec.Struct, frozen=True, omit_defaults=True):
     """The pages to which its navigation links."""
 
 
-def shape_of(text: bytes, content_type: str, path: str) -> PageShape:
-    """Measure the ``page_text`` of a response."""
+def shape_of(
+    text: bytes, content_type: str, path: str, host_names: Collection[str] = ()
+) -> PageShape:
+    """Measure the ``page_text`` of a response from the site with these ``host_names``."""
     shape = PageShape(len(text), zlib.crc32(path.encode(errors="replace")), text_size=len(text))
     if "json" in content_type.lower():
         return replace(shape, layout=_checksums(_JSON_KEY.findall(text)))
@@ -82,7 +84,7 @@ def shape_of(text: bytes, content_type: str, path: str) -> PageShape:
         repeated=_checksums(it for it, count in kinds.items() if count > MAX_LAYOUT_REPEATS),
         assets=_checksums((*scripts, *styles)),
         has_script=bool(scripts),
-        menu=menu_of(text),
+        menu=menu_of(text, host_names),
     )
 
 

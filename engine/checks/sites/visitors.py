@@ -51,7 +51,7 @@ def visited_paths(
         is_useless = past.result and not (past.is_down or past.result.is_complete)
         if is_useless and path != "/" and past.probed_ms - past.served_ms > UNSERVED_FOR_MS:
             continue
-        is_harmless = is_view(path) or is_in_menu(path, menu, site.host_names)
+        is_harmless = is_view(path) or is_in_menu(path, menu)
         if now_ms - visited_ms < VISITED_FOR_MS and is_harmless:
             found[path] = visited_ms
     return dict(list(found.items())[:MAX_CANDIDATES])

@@ -10,7 +10,9 @@ import pytest
 from engine.checks.acceptance import Acceptance
 from engine.checks.collector import CheckContext, CollectorResult, ServiceTarget
 from engine.checks.model import CheckFinding, FindingSeverity
+from engine.checks.traffic.baselines import Baseline
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.checks.traffic.monitor import Series
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.streams import AccessLogStream
 
@@ -222,6 +224,15 @@ def test_a_restart_neither_makes_slowness_normal_nor_forgets_its_acceptance(tmp_
     assert not [site.second(slow) for _ in range(60)][-1]
     site.accepted = frozenset()
     site.restart_monitor(tmp_path).stays_quiet(60, slow)
+
+
+@pytest.mark.parametrize(("usual_ms", "logged_ms"), [(20, 2_700), (2_700, 20)])
+def test_a_log_that_is_read_again_leaves_its_baseline_alone(usual_ms: int, logged_ms: int) -> None:
+    series = Series(0, 0, is_route=True)
+    series.restore(Baseline(usual_ms, 10, until_ms=60_000))
+    for at_ms in range(0, 60_000, 100):
+        series.is_unusually_slow(logged_ms, at_ms)
+    assert series.is_unusually_slow(2_700, 61_000) is (usual_ms == 20)
 
 
 def test_a_single_run_reads_no_stored_durations(
