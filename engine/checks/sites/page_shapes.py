@@ -7,11 +7,13 @@ layout, and a redesign replaces it.
 import re
 import zlib
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from enum import StrEnum
 
 import msgspec
 from msgspec.structs import replace
+
+from engine.checks.sites.menus import menu_of
 
 MAX_TAGS, MAX_PARTS = 20_000, 256
 MAX_LAYOUT_REPEATS = 2
@@ -56,10 +58,14 @@ class PageShape(msgspec.Struct, frozen=True, omit_defaults=True):
     repeated: frozenset[int] = frozenset()
     assets: frozenset[int] = frozenset()
     has_script: bool = False
+    menu: frozenset[int] = frozenset()
+    """The pages to which its navigation links."""
 
 
-def shape_of(text: bytes, content_type: str, path: str) -> PageShape:
-    """Measure the ``page_text`` of a response."""
+def shape_of(
+    text: bytes, content_type: str, path: str, host_names: Collection[str] = ()
+) -> PageShape:
+    """Measure the ``page_text`` of a response from the site with these ``host_names``."""
     shape = PageShape(len(text), zlib.crc32(path.encode(errors="replace")), text_size=len(text))
     if "json" in content_type.lower():
         return replace(shape, layout=_checksums(_JSON_KEY.findall(text)))
@@ -78,6 +84,7 @@ def shape_of(text: bytes, content_type: str, path: str) -> PageShape:
         repeated=_checksums(it for it, count in kinds.items() if count > MAX_LAYOUT_REPEATS),
         assets=_checksums((*scripts, *styles)),
         has_script=bool(scripts),
+        menu=menu_of(text, host_names),
     )
 
 

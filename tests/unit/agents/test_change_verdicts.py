@@ -836,3 +836,15 @@ def test_a_deployment_in_place_may_be_unfinished_until_its_restart(has_restarted
     site.traffic.respond = answers(500)
     site.run_until(lambda: undos(site), 200)
     assert (IN_PLACE in undos(site)[0].risks) is not has_restarted
+
+
+@pytest.mark.parametrize(("baseline", "per_s"), [(400, 2), (20, 0.25)])
+def test_a_leak_that_is_small_beside_its_baseline_is_not_healthy(
+    baseline: int, per_s: float
+) -> None:
+    site = DeployedSite()
+    site.open_files = lambda _: baseline
+    site.run(30, step_s=2)
+    change = site.deploy()
+    site.open_files = lambda age_s: baseline + round(per_s * age_s)
+    assert verdict_of(site, change) == (INCONCLUSIVE, Reason.POSSIBLE_LEAK)
