@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.vote.assessment import assess_plan
 from engine.changes.model import Change
+from engine.changes.undo_risks import POSSIBLE_MIGRATION
 from engine.checks.datastores.locks import BLOCKED
 from engine.checks.fix_readings import Cleanup
 from engine.checks.host.disks import FULL
@@ -104,7 +105,9 @@ def _full_disk(site: GuardedSite) -> PlanPair:
     actions = []
     for at, mount in enumerate(site.chance.sample(("/", "/var", "/var/log", "/srv"), 2)):
         listing = digest_of("listing", mount.encode())
-        cleanup = Cleanup(category="rotated-logs", listing=listing, size_bytes=1 << 30)
+        cleanup = Cleanup(
+            category="rotated-logs", listing=listing, size_bytes=1 << 30, is_expiring=True
+        )
         found = replace(
             _find(site, FULL.id, "", CheckedObject("mount", mount)),
             affected=(WEB,),
@@ -125,7 +128,9 @@ def _full_disk(site: GuardedSite) -> PlanPair:
 def _revert(change: Change) -> RevertChange:
     record = change.record
     assert isinstance(record, ChangeObserved), "the site declares no changes"
-    return RevertChange(ServiceName(record.service), change.id, record.new, record.old)
+    # The application has a database whose schema is not compared.
+    risks = (POSSIBLE_MIGRATION,) if record.service == WEB else ()
+    return RevertChange(ServiceName(record.service), change.id, record.new, record.old, risks=risks)
 
 
 def _bad_release(site: GuardedSite) -> PlanPair:

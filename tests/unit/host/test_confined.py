@@ -14,7 +14,7 @@ import pytest
 from engine.host import confined
 from engine.host.confined import MAX_REPLY_BYTES, ConfinedWorker, WorkerError
 from engine.host.confined_init import MAX_MEMORY_BYTES, NOBODY
-from tests.programs import installed
+from tests.programs import MACHINE_PATH, installed
 from tests.unit.host.confined_functions import ACTIONS, can_allocate, error_of, mistyped, zeros
 from tests.until import until
 
@@ -28,6 +28,7 @@ needs_confinement = pytest.mark.skipif(
         shell=True,
         capture_output=True,
         check=False,
+        env={"PATH": MACHINE_PATH},
     ).returncode
     > 0,
     reason="a confined worker needs root with the right to change its user, on x86-64 or ARM64",

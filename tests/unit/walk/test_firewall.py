@@ -180,6 +180,7 @@ def connects(namespace):
 
 
 def load(namespace, argv, rules):
+    require(argv[0])
     command = ["nsenter", "-n", "-t", str(namespace.pid), *argv]
     result = subprocess.run(command, input=rules, text=True, capture_output=True, check=False)
     if result.returncode:

@@ -26,6 +26,7 @@ from engine.walk.read.changes import _state_files, changed_files
 from engine.walk.read.logs import file_lines
 from engine.walk.read.system import LocalSystem
 from engine.walk.walker import walk_service, walk_site
+from tests.programs import require
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can test as another user")
 NOBODY = 65_534
@@ -116,7 +117,9 @@ def test_a_socket_behind_a_closed_directory_is_an_outage_even_behind_a_password(
         f"  ✗ proxy → {run}/app.sock: permission denied",
     ]
     assert lines[4].startswith(f"Cause (confirmed): proxy runs as nobody and cannot enter {run} (")
-    subprocess.run(lines[5].removeprefix("Next: "), shell=True, check=True)
+    repair = lines[5].removeprefix("Next: ")
+    require(repair.split()[0])
+    subprocess.run(repair, shell=True, check=True)
     machine.status = 401
     assert machine.walk().state is Availability.UNKNOWN
 
