@@ -159,6 +159,7 @@ async def test_a_hung_worker_ends_with_its_parent():
     await until(lambda: has_ended(pid))
 
 
+@pytest.mark.programs("setpriv")
 def test_root_without_the_rights_runs_the_function_itself_and_doctor_warns():
     code = (
         "from engine.cli.doctor_isolation import log_parser_findings as findings\n"

@@ -200,6 +200,7 @@ def check_verdict(namespace, expected):
 
 @pytest.mark.parametrize("program", ["iptables-nft", "iptables-legacy"])
 @pytest.mark.parametrize(("rules", "index"), CASES)
+@pytest.mark.programs("iptables", "iptables-legacy")
 def test_the_verdict_agrees_with_real_iptables(namespace, program, rules, index):
     lines = ["*filter", ":sub - [0:0]", *(f"-A {it}" for it in rules), "COMMIT\n"]
     load(namespace, [f"{program}-restore"], "\n".join(lines))
@@ -210,6 +211,7 @@ def test_the_verdict_agrees_with_real_iptables(namespace, program, rules, index)
 @pytest.mark.parametrize(
     ("target", "expected"), [("CT --notrack", None), ("DROP", "-A OUTPUT -j DROP")]
 )
+@pytest.mark.programs("iptables", "iptables-legacy")
 def test_the_raw_table_comes_first(namespace, program, target, expected):
     rules = f"""*filter
 -A OUTPUT -m conntrack --ctstate UNTRACKED -j ACCEPT
