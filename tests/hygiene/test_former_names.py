@@ -13,7 +13,13 @@ from engine._compat.import_hook import MOVED, present_name
 from engine._compat.tables import moved_names, read_rows
 
 ROOT = Path(__file__).resolve().parents[2]
-HEAVY = ("controlroom.window", "infra.stacks", "infra.cdk_app", "lab.bench.documentation_pictures")
+WITH_QT = ("documentation_pictures", "real_window", "scene_", "window")
+HEAVY = (
+    "controlroom.window",
+    "infra.stacks",
+    "infra.cdk_app",
+    *(f"lab.bench.{it}" for it in WITH_QT),
+)
 
 
 def test_what_was_parted_from_a_module_is_offered_under_its_former_name() -> None:

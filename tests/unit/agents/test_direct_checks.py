@@ -353,7 +353,9 @@ def test_failures_during_a_restart_open_no_incident_although_the_finding_outlast
 
 
 @pytest.mark.parametrize(("clients", "is_fixed"), [(1, False), (9, True)])
-def test_one_client_cannot_cause_an_unattended_action(clients: int, is_fixed: bool) -> None:
+def test_one_client_cannot_cause_an_unattended_action(clients, is_fixed, monkeypatch):
+    # A possible migration would make every rollback ask for approval.
+    monkeypatch.setattr("engine.agents.fixes.changes._has_uncompared_schema", lambda *_: False)
     site = Site()
     site.restart(WEB, release="2")
     site.run(10)

@@ -108,7 +108,7 @@ def test_other_text_and_values_are_masked(line, shown):
         "/data/erika-muster.pdf",
         "/srv/Erika_Muster/scan.pdf",
         "/srv/Erika_Muster/notes.log",
-        "/home/shop/reports/erika_muster.html",
+        "/opt/shop/reports/erika_muster.html",
         "/usr/src/app/uploads/erika.pdf",
         "/srv/shop/uploads/erika.sql",
         "/dev/shm/erika.pdf",
