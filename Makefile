@@ -12,7 +12,8 @@ SOURCE := engine controlroom chaos infra lab main.py incident_commander.py
 CHECKED := $(SOURCE) hatch_build.py tests
 # The Debian or Ubuntu packages that Qt and VTK need to show a window on a virtual screen.
 SCREEN := xvfb libgl1 libegl1 libgl1-mesa-dri libopengl0 libxkbcommon-x11-0 libxcb-cursor0 libxcb-icccm4 libxcb-image0 \
-	libxcb-keysyms1 libxcb-randr0 libxcb-render-util0 libxcb-shape0 libxcb-xfixes0 libxcb-xinerama0 libxcb-xkb1
+	libxcb-keysyms1 libxcb-randr0 libxcb-render-util0 libxcb-shape0 libxcb-xfixes0 libxcb-xinerama0 libxcb-xkb1 \
+	libglib2.0-0 libfontconfig1 libdbus-1-3
 # The real programs that the telemetry adapters and the plugin checks are tested against.
 SERVERS := prometheus prometheus-alertmanager monitoring-plugins-basic
 PIN_EXTRAS := shop dev window aws deploy meaning

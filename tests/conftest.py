@@ -21,7 +21,9 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 gc.set_threshold(20_000)
 
 
-HAS_QT_LIBRARIES = all(map(find_library, ("GL", "EGL", "xkbcommon", "fontconfig", "dbus-1")))
+HAS_QT_LIBRARIES = all(
+    map(find_library, ("GL", "EGL", "xkbcommon", "fontconfig", "dbus-1", "glib-2.0"))
+)
 
 
 def pytest_addoption(pluginmanager):
