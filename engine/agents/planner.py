@@ -490,6 +490,8 @@ class AgentPlanner:
         value: tuple[str, ...] = ()
         if not has_ended and self._endings.is_postponed(incident, now.unix_ms):
             value = (RecoveryStatus.POSTPONED.value,)
+        elif not has_ended and self._endings.needs_acceptance(incident, now.unix_ms):
+            value = (RecoveryStatus.UNACCEPTED.value,)
         elif self._endings.evidence.is_missing(incident, now.unix_ms):
             if has_ended:
                 value = (RecoveryStatus.UNVERIFIED.value,)

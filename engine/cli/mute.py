@@ -189,7 +189,7 @@ async def _accept(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
     )
     print(
         printable(
-            f"The changed pages and slow routes of {labelled_mute(row, state).name} now count as "
+            f"The changed pages and slow responses of {labelled_mute(row, state).name} now count as "
             f"normal, but its errors do not. It is muted for {ACCEPTANCE_S // 60} minutes, while "
             "the checks learn that."
         )

@@ -79,6 +79,8 @@ class IncidentEndings:
         """When the data since each incident's fix last showed no failure."""
         self._awaited_ms: dict[IncidentKey, int] = {}
         """When each incident's fix last lacked nothing but a successful request."""
+        self._absorbed_ms: dict[IncidentKey, int] = {}
+        """When nothing but a symptom that has become the baseline last kept each incident open."""
         self._postponed_ms: dict[IncidentKey, int] = {}
         """When nothing but a postponed leak last kept each incident open."""
 
@@ -89,7 +91,14 @@ class IncidentEndings:
         if has_postponed_leak(self._window, {incident.subject, *causes_of(incident)}, now_ms):
             self._postponed_ms[incident.key] = now_ms
             return False
+        if self.evidence.has_become_baseline(incident, now_ms):
+            self._absorbed_ms[incident.key] = now_ms
+            return False
         return True
+
+    def needs_acceptance(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
+        """Check whether only a person can close ``incident``, because its symptom is the baseline."""
+        return now_ms - self._absorbed_ms.get(incident.key, 0) < FLICKER_MS
 
     def is_postponed(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
         """Check whether nothing fails now, but a restart has only postponed the failure."""
@@ -183,6 +192,7 @@ class IncidentEndings:
         self._recoveries = {key: it for key, it in self._recoveries.items() if key in keys}
         self._awaited_ms = {key: it for key, it in self._awaited_ms.items() if key in keys}
         self._postponed_ms = {key: it for key, it in self._postponed_ms.items() if key in keys}
+        self._absorbed_ms = {key: it for key, it in self._absorbed_ms.items() if key in keys}
         self._clean_ms = {key: it for key, it in self._clean_ms.items() if key in keys}
 
     def _has_other_fault(

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.stopwatch import Now
 from engine.agents.verify.shifted_baselines import (
+    FADE_MS,
     is_slowness_learned,
     services_with_expiring_anomalies,
 )
@@ -59,6 +60,8 @@ class RecoveryEvidence:
         """When a queue of each suspected worker last stood still, unless it has been empty since."""
         self._relearned_ms: dict[IncidentKey, int] = {}
         """When a symptom of each incident was last about to become the baseline."""
+        self._absorbed: set[IncidentKey] = set()
+        """The incidents whose last symptom has ended only by becoming the baseline."""
         self._probation_ms: dict[IncidentKey, int] = {}
         self._direct_ms: dict[IncidentKey, int] = {}
         """When a direct check last showed the cause of each incident that affects a cloud's service."""
@@ -94,11 +97,8 @@ class RecoveryEvidence:
         workers = {name for it in incidents for name in causes_of(it)}
         self._stalled_ms = {it: self._last_stall_ms(it, now_ms) for it in workers}
         self._behind_ms = {it: self._last_backlog_ms(it, now_ms) for it in workers}
-        self._relearned_ms = {
-            key: at_ms
-            for key, at_ms in self._relearned_ms.items()
-            if now_ms - at_ms < AWAIT_SUCCESS_MS
-        }
+        self._relearned_ms = {key: it for key, it in self._relearned_ms.items() if key in called}
+        self._absorbed &= called.keys()
         expiring = services_with_expiring_anomalies(self._window, now_ms) if incidents else ()
         for incident in incidents:
             services = scope_of(incident, self._machine.manifest).shows_at if expiring else ()
@@ -126,13 +126,18 @@ class RecoveryEvidence:
         return any(now_ms - it < AWAIT_SUCCESS_MS for it in self._failed_ms.get(incident.key, ()))
 
     def is_missing(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
-        """Check whether something that failed has only fallen silent or become the baseline."""
+        """Check whether something that failed has only fallen silent."""
         is_silent = any(now_ms - it > WINDOW_MS for it in self._failed_ms.get(incident.key, ()))
         is_silent |= any(self._without_success(incident))
-        is_baseline = incident.key in self._relearned_ms or any(
-            is_slowness_learned(it, self._window) for it in incident.anomalies
+        return is_silent or incident.key in self._unchecked
+
+    def has_become_baseline(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
+        """Check whether ``incident``, which shows no symptom, only seems to be over."""
+        if now_ms - self._relearned_ms.get(incident.key, -FADE_MS) < FADE_MS:
+            self._absorbed.add(incident.key)
+        return incident.key in self._absorbed or any(
+            is_slowness_learned(anomaly, self._window) for anomaly in incident.anomalies
         )
-        return is_silent or is_baseline or incident.key in self._unchecked
 
     def lasting_fixes(self, now: Now) -> list[IncidentKey]:
         """Return the incidents whose fix this agent has seen last for ``PROBATION_MS``."""

@@ -8,6 +8,8 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 MARGIN_BINS = 4
 """An anomaly this close to becoming the baseline counts, because its onset is an estimate."""
+FADE_MS = 180_000
+"""How long an anomaly that has become the baseline takes to disappear."""
 
 
 def services_with_expiring_anomalies(window: SlidingWindow, now_ms: int) -> set[ServiceName]:

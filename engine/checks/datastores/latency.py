@@ -17,8 +17,6 @@ MIN_FACTOR = 5
 """How many times the usual time a reading must take to count as slow."""
 RECOVERY_MS = 30_000
 """A critical finding becomes a warning only after this long below its threshold."""
-NEW_NORMAL_MS = 6 * 3_600_000
-"""How long a slow state is reported before it becomes the baseline."""
 
 RESPONSE_TIME = Check(
     id="datastore.response_time",
@@ -78,6 +76,10 @@ class LatencyHistory:
         """The median of the last readings, which ignores a single outlier."""
         return int(median_low(self._recent))
 
+    def accept(self) -> None:
+        """Learn a new baseline from the next readings."""
+        self._usual.clear()
+
     def observe(self, value_ms: float, now_ms: int) -> FindingSeverity | None:
         """Record a latency, and return a severity if the latency has been high for long enough."""
         self._recent.append(value_ms)
@@ -88,9 +90,7 @@ class LatencyHistory:
             return None
         if self._slow_since_ms is None:
             self._slow_since_ms = now_ms
-        if now_ms - self._slow_since_ms >= NEW_NORMAL_MS:
-            self._usual.clear()
-        if not self._usual or now_ms - self._slow_since_ms < self._thresholds.lasting_ms:
+        if now_ms - self._slow_since_ms < self._thresholds.lasting_ms:
             return None
         # A time that passes the warning range on its way back to normal must not notify again.
         if self.recent_ms >= self._thresholds.critical_ms:

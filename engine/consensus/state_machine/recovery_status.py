@@ -15,5 +15,7 @@ class RecoveryStatus(StrEnum):
     """The agents have stopped waiting for evidence of a recovery."""
     POSTPONED = "postponed"
     """Nothing fails after a restart, but the leak that made it necessary is not known to have ended."""
+    UNACCEPTED = "unaccepted"
+    """A symptom has lasted until it became the baseline, so only a person can close the incident."""
     LASTED = "lasted"
     """The probation of the incident's fix is over."""

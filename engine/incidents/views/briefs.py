@@ -189,6 +189,8 @@ def _state(
         return "Waiting for a request that tests the fix"
     if has_recovery_status(machine, incident.key, RecoveryStatus.POSTPONED):
         return "Postponed, usage has not levelled off"
+    if has_recovery_status(machine, incident.key, RecoveryStatus.UNACCEPTED):
+        return "No recovery seen; resolve it by hand"
     return state_label(incident.status)
 
 

@@ -531,6 +531,8 @@ def _activity(
         return "cannot verify a recovery yet: too few requests have arrived where requests failed"
     if has_recovery_status(council, incident.key, RecoveryStatus.POSTPONED):
         return "has only postponed the failure: the usage has not levelled off since the restart"
+    if has_recovery_status(council, incident.key, RecoveryStatus.UNACCEPTED):
+        return "may not see a recovery: the symptom has become the baseline, so resolve it by hand"
     if council.frozen:
         return "applies no fixes: all automation is frozen"
     if incident.status is IncidentStatus.DIAGNOSED and no_plan:

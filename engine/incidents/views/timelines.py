@@ -83,6 +83,7 @@ _ATTRIBUTE_TEXTS = {
     f"{RECOVERY} {RecoveryStatus.AWAITED}": "waiting for a request to succeed where requests failed",
     f"{RECOVERY} {RecoveryStatus.UNVERIFIED}": "no request or check has shown a recovery",
     f"{RECOVERY} {RecoveryStatus.POSTPONED}": "the failure is only postponed until the usage levels off",
+    f"{RECOVERY} {RecoveryStatus.UNACCEPTED}": "the symptom has become the baseline, so a person must resolve the incident",
     f"{RECOVERY} {RecoveryStatus.LASTED}": "the fault has not returned, so the fix counts as a success",
 }
 _NO_PLAN = "nobody has a plan"

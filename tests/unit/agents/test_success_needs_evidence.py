@@ -11,7 +11,9 @@ from engine.analysis.detection.live_detector import LiveDetector
 from engine.checks.traffic_readings import FailedRequests, PeerWait, ServiceSockets
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.state_machine import IncidentStatus
+from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
+from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import ActionTrackRecord
 from engine.core.types import (
     AgentRole,
@@ -149,8 +151,12 @@ def test_a_metric_anomaly_that_expires_has_not_recovered(minutes: int) -> None:
     detector.anomalies = (ActiveAnomaly(WEB, SignalKind.ERRORS, "errors", 0.99, since_s),)
     site.run(60, step_s=2)
     detector.anomalies = ()
-    site.run(60, step_s=2)
-    assert is_unverified(site) is (minutes == 30)
+    site.run(900, step_s=4)
+    (incident,) = site.incidents
+    assert incident.status.is_closed is (minutes == 5)
+    assert has_recovery_status(site.council, incident.key, RecoveryStatus.UNACCEPTED) is (
+        minutes == 30
+    )
 
 
 def test_slow_calls_that_have_become_the_baseline_have_not_recovered() -> None:

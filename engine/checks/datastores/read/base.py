@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
+from engine.checks.acceptance import Acceptance
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
 from engine.checks.datastores.connections import CONNECTIONS, refusal_finding
 from engine.checks.datastores.latency import (
@@ -120,6 +121,7 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         self._failure: _Failure | None = None
         self._response = LatencyHistory(RESPONSE_THRESHOLDS)
         self._network = LatencyHistory(NETWORK_THRESHOLDS)
+        self._accepted = frozenset[Acceptance]()
         self._directory: tuple[int, ClientDirectory] | None = None
 
     @abstractmethod
@@ -232,6 +234,10 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         self, connection: ConnectionT, access: StoreAccess, context: CheckContext
     ) -> CollectorResult:
         """Time a trivial query, and read the round-trip times of the callers' connections."""
+        if any(each.covers("", [self.service]) for each in context.accepted - self._accepted):
+            self._response.accept()
+            self._network.accept()
+        self._accepted = context.accepted
         elapsed_ms = _ping_ms(connection)
         if elapsed_ms >= RESPONSE_THRESHOLDS.warning_ms:
             # This process may have been the one that was delayed.

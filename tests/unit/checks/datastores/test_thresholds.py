@@ -137,6 +137,15 @@ def test_only_a_lasting_change_of_latency_is_reported(readings, severity):
     assert [history.observe(it, n * 5_000) for n, it in enumerate(readings)][-1] is severity
 
 
+def test_a_slow_store_becomes_normal_only_when_a_person_accepts_it():
+    history = LatencyHistory(NETWORK_THRESHOLDS)
+    for minute in range(2_000):
+        severity = history.observe(300 if minute > 5 else 1, minute * 60_000)
+    assert severity is CRITICAL
+    history.accept()
+    assert not any(history.observe(300, minute * 60_000) for minute in range(2_000, 2_020))
+
+
 def follow_queue(lengths, consumers=("worker",)):
     history = QueueHistory()
     return [
