@@ -291,7 +291,7 @@ def test_an_undo_returns_to_the_anonymous_volume_and_never_to_an_empty_one(proje
     )
     project.compose("up", "--detach", "--no-deps", "web")
     changes = project.changes(good)
-    assert [undo_risks(*it) for it in changes] == [("mounts",)]
+    assert [undo_risks(*it) for it in changes] == [("data-location", "mounts")]
 
     if is_pruned:
         docker("volume", "prune", "--force")
