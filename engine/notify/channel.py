@@ -9,6 +9,8 @@ from engine.notify.message import NotificationMessage
 
 PERMANENT_ERROR_RETRY_S = 3_600.0
 """Retry delay after an error that only a person can fix."""
+UNCONFIRMED_KEY = "unconfirmed"
+"""The key in a receipt by which a channel reports that the notification may reach nobody."""
 
 
 class Notification(msgspec.Struct, frozen=True):

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.notify.channel import DeliveryError, Notification
+from engine.notify.channel import UNCONFIRMED_KEY, DeliveryError, Notification
 from engine.notify.channel_setup import ConfiguredChannel
 from engine.notify.channels.discord import DiscordChannel
 from engine.notify.channels.slack import SlackChannel
@@ -85,7 +85,10 @@ async def check_channel(
             yield ChannelCheckResult(name, f"NOT {STEPS[letter.act]}: {error}", is_good=False)
             return
         refused = f", but not to {receipt['refused']}" if "refused" in receipt else ""
-        yield ChannelCheckResult(name, f"{STEPS[letter.act]}{refused}", is_good=not refused)
+        doubt = (
+            f", but unconfirmed: {receipt[UNCONFIRMED_KEY]}" if UNCONFIRMED_KEY in receipt else ""
+        )
+        yield ChannelCheckResult(name, f"{STEPS[letter.act]}{refused}{doubt}", is_good=not refused)
 
 
 async def check_channel_extras(crew: ConfiguredChannel) -> ChannelCheckResult | None:

@@ -11,7 +11,7 @@ from engine.core.types import FactsRecorded
 from engine.notify.crash_warnings import CrashWarnings
 from engine.notify.delivery import DeliveryMode, DeliveryOptions
 from engine.notify.engine_status import EngineStatusReport, EscalationAlarm
-from engine.notify.escalation import PagingEscalations
+from engine.notify.escalation import PageState, PagingEscalations
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.message import NotificationMessage, message_of
 from engine.notify.notices import notice_messages
@@ -101,7 +101,7 @@ class Dispatcher:
         now_ms: int,
         monotonic_ms: int,
         standing: Collection[str],
-        has: Callable[[str, NotificationMessage], bool],
+        page_state: Callable[[str, NotificationMessage], PageState],
         observed: Observed = NOTHING_OBSERVED,
     ) -> dict[str, list[tuple[NotificationMessage, DeliveryOptions]]]:
         """Return the notifications that each channel should now show, with their delivery options.
@@ -112,7 +112,7 @@ class Dispatcher:
             now_ms: The current time in Unix milliseconds.
             monotonic_ms: The current time on a monotonic clock.
             standing: The names of the notifications that some channel still shows as open.
-            has: Function that checks whether a channel has delivered a page.
+            page_state: Function that returns the state of a page in a channel.
             observed: What the notifier has observed itself.
         """
         own = self._own.step(situation, silent_ms, monotonic_ms, observed)
@@ -128,10 +128,10 @@ class Dispatcher:
         by_step = {step: member.name for member in self._members for step in member.steps}
         for message in messages:
 
-            def has_it(step: int, its: NotificationMessage = message) -> bool:
-                return step in by_step and has(by_step[step], its)
+            def state_of(step: int, page: NotificationMessage = message) -> PageState:
+                return page_state(by_step[step], page) if step in by_step else PageState.UNDELIVERED
 
-            calls.step(message, steps, has_it, now_ms, on_duty)
+            calls.step(message, steps, state_of, now_ms, on_duty)
         quiet = self._tell.is_quiet(now_ms)
         of_incidents = self._memory.alarm_causes.renamed(situation.alarms, situation.troubles)
         alarms = [

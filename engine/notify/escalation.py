@@ -1,6 +1,7 @@
 """Paging escalation: pages one on-call contact after another until someone acknowledges. No I/O."""
 
 from collections.abc import Callable, Collection, Sequence
+from enum import Enum, auto
 
 import msgspec
 
@@ -15,6 +16,15 @@ MAX_FAST_ROUNDS = 6
 """Number of unacknowledged paging rounds at the normal pace, after which paging slows down."""
 SLOW_ROUND_INTERVAL_MS = 3_600_000
 """Time between paging rounds after ``MAX_FAST_ROUNDS``, for as long as the incident is open."""
+
+
+class PageState(Enum):
+    """How far a channel has got with a page."""
+
+    UNDELIVERED = auto()
+    UNCONFIRMED = auto()
+    """The channel has accepted the page, but cannot show that it has a recipient."""
+    DELIVERED = auto()
 
 
 class PagingProgress(msgspec.Struct, omit_defaults=True):
@@ -65,7 +75,7 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
         self,
         message: NotificationMessage,
         steps: Sequence[PagingStep],
-        has: Callable[[int], bool],
+        state_of: Callable[[int], PageState],
         now_ms: int,
         on_duty: Collection[int] | None = None,
     ) -> None:
@@ -74,7 +84,7 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
         Args:
             message: The notification to page for.
             steps: The paging steps, in order.
-            has: Function that checks whether a step's channel has delivered the message.
+            state_of: Function that returns the state of the page in a step's channel.
             now_ms: The current time in Unix milliseconds.
             on_duty: The indexes of the steps that may be paged now. Defaults to all.
         """
@@ -103,7 +113,7 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
             call.lapses, call.vain = call.lapses + 1, 0
             _start_new_round(call, on_duty, now_ms)
         elif steps:
-            _advance_escalation(call, steps, on_duty, now_ms, has_it=has(call.step))
+            _advance_escalation(call, steps, on_duty, now_ms, state_of(call.step))
 
     def is_called(self, message: NotificationMessage, step: int) -> bool:
         """Check whether the recipient at ``step`` should be paged for ``message``."""
@@ -132,12 +142,13 @@ def _advance_escalation(
     steps: Sequence[PagingStep],
     on_duty: Collection[int],
     now_ms: int,
-    *,
-    has_it: bool,
+    state: PageState,
 ) -> None:
     waited_ms = now_ms - call.since_ms
-    if has_it:
-        is_unconfirmed = steps[call.step].by in UNCONFIRMED_CHANNELS
+    if state is not PageState.UNDELIVERED:
+        is_unconfirmed = (
+            state is PageState.UNCONFIRMED or steps[call.step].by in UNCONFIRMED_CHANNELS
+        )
         is_late = is_unconfirmed and waited_ms >= DELIVERY_TIMEOUT_MS
         if is_late and call.turn(call.step + 1, on_duty, now_ms):
             return

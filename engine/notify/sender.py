@@ -14,7 +14,13 @@ import structlog
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.process.scheduler import next_tick
-from engine.notify.channel import PERMANENT_ERROR_RETRY_S, Channel, DeliveryError, Notification
+from engine.notify.channel import (
+    PERMANENT_ERROR_RETRY_S,
+    UNCONFIRMED_KEY,
+    Channel,
+    DeliveryError,
+    Notification,
+)
 from engine.notify.delivery import (
     DeliveredState,
     DeliveryAction,
@@ -25,6 +31,7 @@ from engine.notify.delivery import (
     next_delivery_action,
     reply_due,
 )
+from engine.notify.escalation import PageState
 from engine.notify.journal import DeliveryIntent, DeliveryJournal
 from engine.notify.message import NotificationMessage, to_plain_line
 from engine.notify.page_text import for_page
@@ -119,6 +126,13 @@ class Sender:
         rounds = [it.listener.round for it in self._wanted if it.message.name == message.name]
         has_it = told is not None and told.stands and told.stage.is_urgent
         return has_it and told is not None and told.round >= max(rounds, default=0)
+
+    def page_state(self, message: NotificationMessage) -> PageState:
+        """Return how far this channel has got with the page about ``message``."""
+        told, _ = self._journal.letter(self.name, message.name)
+        if told is None or not self.has(message):
+            return PageState.UNDELIVERED
+        return PageState.UNCONFIRMED_KEY if UNCONFIRMED_KEY in told.receipt else PageState.DELIVERED
 
     @property
     def is_page_stuck(self) -> bool:

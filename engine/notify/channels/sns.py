@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import structlog
 
-from engine.notify.channel import DeliveryError, NoRecipientError, Notification
+from engine.notify.channel import UNCONFIRMED_KEY, DeliveryError, NoRecipientError, Notification
 from engine.notify.channels.mail import DETAILS_HEADING
 from engine.notify.message import as_text, lines_of, to_plain_line
 from engine.notify.pages import phone_lines
@@ -93,15 +93,10 @@ class SnsChannel:
             DeliveryError: The delivery failed or its outcome is unknown, or the topic has no subscriber.
         """
         await asyncio.to_thread(self._publish, render_sns_message(letter, self._zone))
-        if await asyncio.to_thread(self._lacks_subscribers):
-            raise NoRecipientError(
-                "the SNS topic has no confirmed subscriber",
-                "subscribe to the topic, and confirm the subscription",
-            )
-        return {}
+        return await asyncio.to_thread(self._receipt)
 
-    def _lacks_subscribers(self) -> bool:
-        """Check whether SNS drops what is published. Return False if that cannot be read."""
+    def _receipt(self) -> dict[str, str]:
+        """Check that SNS forwards what is published. If that cannot be read, it is unconfirmed."""
         from botocore.parsers import ResponseParserError
 
         from engine.core.aws.clients import AWS_ERRORS, error_code
@@ -110,10 +105,17 @@ class SnsChannel:
             found = self._client.list_subscriptions_by_topic(TopicArn=self._topic_arn)
         except (*AWS_ERRORS, ResponseParserError) as error:
             log.warning("sns_subscribers_not_checked", why=error_code(error))
-            return False
+            return {
+                UNCONFIRMED_KEY: f"sns:ListSubscriptionsByTopic has failed ({error_code(error)})"
+            }
         # An unconfirmed subscription has the word PendingConfirmation in place of an ARN.
         arns = (it.get("SubscriptionArn", "") for it in found.get("Subscriptions", ()))
-        return not found.get("NextToken") and not any(it.startswith("arn:") for it in arns)
+        if not found.get("NextToken") and not any(it.startswith("arn:") for it in arns):
+            raise NoRecipientError(
+                "the SNS topic has no confirmed subscriber",
+                "subscribe to the topic, and confirm the subscription",
+            )
+        return {}
 
     def _publish(self, arguments: dict[str, str]) -> None:
         from botocore.exceptions import HTTPClientError

@@ -388,7 +388,7 @@ class Notifier:
             now_ms,
             monotonic_ms,
             self._journal.standing(),
-            self._has,
+            lambda channel, message: self.senders[channel].page_state(message),
             self._watch.observed if self._watch is not None else NOTHING_OBSERVED,
         )
         if self._situation.is_assumed and not wanted:
@@ -421,9 +421,6 @@ class Notifier:
         if self.pages is None or message.warnings or message.is_notice:
             return message
         return self.pages.linked(message, person)
-
-    def _has(self, way: str, message: NotificationMessage) -> bool:
-        return self.senders[way].has(message)
 
     def _called(self, way: str, message: NotificationMessage) -> None:
         if self._situation is not None and way not in self._told_once:
