@@ -132,7 +132,7 @@ class Sender:
         told, _ = self._journal.letter(self.name, message.name)
         if told is None or not self.has(message):
             return PageState.UNDELIVERED
-        return PageState.UNCONFIRMED_KEY if UNCONFIRMED_KEY in told.receipt else PageState.DELIVERED
+        return PageState.UNCONFIRMED if UNCONFIRMED_KEY in told.receipt else PageState.DELIVERED
 
     @property
     def is_page_stuck(self) -> bool:
