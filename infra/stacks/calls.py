@@ -131,7 +131,12 @@ CALLS = (
         KNOWLEDGE_BASE, ("engine",), AwsResourceScope.KNOWLEDGE_NAME, ("ssm:GetParameter",)
     ),
     AwsCallGroup(HARNESS, ("engine",), AwsResourceScope.HARNESS_NAME, ("ssm:GetParameter",)),
-    AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.ANYTHING, ("ssm:ListCommands",)),
+    AwsCallGroup(
+        EXECUTOR,
+        ACTUATOR,
+        AwsResourceScope.ANYTHING,
+        ("cloudformation:ListStackResources", "cloudformation:ListStacks", "ssm:ListCommands"),
+    ),
     AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.MANAGED_TASKS, ("ecs:StopTask",)),
     AwsCallGroup(
         EXECUTOR,

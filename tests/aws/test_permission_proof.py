@@ -39,8 +39,6 @@ OTHER_READS = {
     "apigatewayv2:GetIntegrations": {"ApiId": "a1b2"},
     "apigatewayv2:GetRoutes": {"ApiId": "a1b2"},
     "autoscaling:DescribeScalingActivities": {"AutoScalingGroupName": "reports"},
-    "cloudformation:DescribeStackResources": {"PhysicalResourceId": "orders"},
-    "cloudformation:DescribeStacks": {"StackName": "shop"},
     "cloudtrail:LookupEvents": {},
     "dynamodb:DescribeTable": {"TableName": "carts"},
     "ec2:DescribeRouteTables": {},
@@ -217,7 +215,12 @@ def test_a_handwritten_service_is_rolled_back_only_with_its_tag(roles_of):
     roles, account = roles_of("small", handwritten=True), FullAccount()
     account.tags = [{"Key": MANAGED_TAG, "Value": "small"}]
 
-    assert denied(roles, "actuator", [ROLLBACK], account) == []
+    stacks = [
+        ("cloudformation:ListStacks", {}),
+        ("cloudformation:ListStackResources", {"StackName": "shop"}),
+    ]
+
+    assert denied(roles, "actuator", [*stacks, ROLLBACK], account) == []
     assert len(denied(roles, "actuator", [ROLLBACK])) == 1
 
 

@@ -18,7 +18,7 @@ from tests.deploy.client_calls import actions_of_role, needed_actions
 REPOSITORY = Path(__file__).resolve().parents[2]
 SERVICES = (
     *("autoscaling", "cloudwatch", "dynamodb", "ecs", "events", "kinesis", "lambda", "logs"),
-    *("secretsmanager", "sns", "sqs", "ssm"),
+    *("cloudformation", "secretsmanager", "sns", "sqs", "ssm"),
 )
 """The AWS services that the swarm and its functions call."""
 SEVERAL = {"TransactWriteItems": ("dynamodb:PutItem", "dynamodb:UpdateItem")}

@@ -4,12 +4,13 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from engine.core.aws.stacks import members_in, members_of, stack_objection
 from engine.core.lifecycle import ActionHold
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.types import Action
 from engine.integrations.aws.binding import NO_DRAIN, AwsResource
 from engine.integrations.aws.diagnosis.own_causes import stop_call
-from engine.integrations.aws.model import IGNORE_TAG, Kind, Resource
+from engine.integrations.aws.model import IGNORE_TAG, Resource
 from engine.integrations.aws.operations import Call
 from engine.integrations.aws.poller import poller_of
 from engine.integrations.aws.reader import CallFailedError, CallFailure
@@ -31,11 +32,12 @@ async def _fresh(binding: AwsResource) -> Resource | None:
     return survey.account.resources.get(binding.key)
 
 
-async def unattended_resource(binding: AwsResource) -> Resource:
+async def unattended_resource(binding: AwsResource, calls: Sequence[Call] = ()) -> Resource:
     """Return a fresh reading of a resource.
 
     Raises:
-        ActionRefusedError: It cannot be read completely, or a deployment is in progress.
+        ActionRefusedError: It cannot be read completely, a deployment is in progress, or
+            CloudFormation is changing its stack or that of an object in ``calls``.
     """
     resource = await _fresh(binding)
     if resource is None or not resource.is_complete:
@@ -44,38 +46,17 @@ async def unattended_resource(binding: AwsResource) -> Resource:
         raise ActionRefusedError(f"it has the tag {IGNORE_TAG}=true")
     if resource.rollout.is_held:
         raise ActionRefusedError(ActionHold.DEPLOYMENT.value)
+    targets = members_of(*binding.key)
+    for call in calls:
+        targets += members_in(call.parameters)
     try:
-        stack = await run_in_daemon_thread(_changing_stack, binding, resource)
+        read = poller_of(binding.location).read_now
+        objection = await run_in_daemon_thread(stack_objection, read, targets)
     except CallFailedError as error:
         raise ActionRefusedError(error.failure.limitation(binding.location).problem) from None
-    if stack:
-        raise ActionRefusedError(f"CloudFormation is changing the stack {stack}")
+    if objection:
+        raise ActionRefusedError(objection)
     return resource
-
-
-def _changing_stack(binding: AwsResource, resource: Resource) -> str:
-    """Return the name of the resource's stack, or of that stack's root, if it is being changed.
-
-    The tag with the stack's name is no help, because CloudFormation does not set it on an ECS service.
-    """
-    read = poller_of(binding.location).read_now
-    has_arn_as_id = resource.key.kind in (Kind.ECS, Kind.BALANCER)
-    try:
-        members = read(
-            "cloudformation:DescribeStackResources",
-            PhysicalResourceId=resource.arn if has_arn_as_id else resource.key.name,
-        )["StackResources"]
-    except CallFailedError as error:
-        if error.failure.code == "ValidationError":  # No stack has the resource.
-            return ""
-        raise
-    if not members:
-        return ""
-    stacks = read("cloudformation:DescribeStacks", StackName=members[0]["StackName"])["Stacks"]
-    if root := stacks[0].get("RootId"):
-        stacks = [*stacks, *read("cloudformation:DescribeStacks", StackName=root)["Stacks"]]
-    changing = (stack for stack in stacks if stack["StackStatus"].endswith("IN_PROGRESS"))
-    return next((stack["StackName"] for stack in changing), "")
 
 
 async def require_usable(binding: AwsResource, call: Call) -> None:

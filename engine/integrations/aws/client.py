@@ -5,9 +5,10 @@ import threading
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from engine.core.aws.stacks import LIST_MEMBERS, MEMBER_TYPES
 from engine.core.redaction import redact_example
 from engine.host import clock
-from engine.host.readings import reading
+from engine.host.readings import NotRecordedError, reading
 from engine.integrations.aws.budget import BudgetedCalls, Share
 from engine.integrations.aws.definition_copies import original_of, register_call, tag_call
 from engine.integrations.aws.model import Key
@@ -27,6 +28,7 @@ _UNUSED = frozenset(
         "HttpHeaderConfig",
         "QueryStringConfig",
         *("RequestParameters", "requestParameters", "RequestTemplates", "requestTemplates"),
+        *("TemplateDescription", "StackStatusReason", "ResourceStatusReason"),
     }
 )
 """Fields that no reader needs, and that can contain secrets."""
@@ -45,12 +47,31 @@ class RegionClient:
     def read(self, operation: str, parameters: Json) -> Json | CallFailure:
         """Request one page of a reading operation."""
         assert operation in READS, "the printed policy covers only the listed operations"
-        return self._read(operation, parameters)
+        if not operation.startswith("cloudformation:"):
+            return self._read(operation, parameters)
+        try:
+            return self._read_stacks(operation, parameters)
+        except NotRecordedError:
+            return {}
 
     @reading("aws.call", key=lambda _, operation, parameters: call_identity(operation, parameters))
     def _read(self, operation: str, parameters: Json) -> Json | CallFailure:
         found = self._other_account() or self._send(operation, parameters)
         return found if isinstance(found, CallFailure) else _cleaned(found)
+
+    @reading(
+        "aws.stacks",
+        key=lambda _, operation, parameters: call_identity(operation, parameters),
+        is_optional=True,
+    )
+    def _read_stacks(self, operation: str, parameters: Json) -> Json | CallFailure:
+        found = self._read(operation, parameters)
+        if isinstance(found, CallFailure) or operation != LIST_MEMBERS:
+            return found
+        # The id of any other type, such as a custom resource, can be a secret.
+        rows = found.get("StackResourceSummaries", ())
+        known = [row for row in rows if row["ResourceType"] in MEMBER_TYPES]
+        return {**found, "StackResourceSummaries": known}
 
     def write(self, call: Call) -> Json | CallFailure:
         """Make one call of a fix."""

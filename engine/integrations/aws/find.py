@@ -1,6 +1,7 @@
 """Discovers the resources of a region. Only ``--aws`` leads here, so no other discovery contacts AWS."""
 
 from collections.abc import Awaitable, Callable, Collection
+from functools import partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -11,9 +12,13 @@ from engine.integrations.aws.client import RegionAccess
 from engine.integrations.aws.model import Key
 from engine.integrations.aws.reader import CallFailedError
 from engine.integrations.aws.resources.inventory import read_inventory
+from engine.integrations.aws.resources.owners import Owners, read_owners
 from engine.integrations.aws.scope import AwsConfig
 from engine.integrations.aws.survey import Survey, Surveyor
 from engine.platforms.discovered import DiscoveryResult
+
+MAX_INSPECTED_STACKS = 30
+"""Each stack delays the report of an outage by half a second."""
 
 
 class Discovery(NamedTuple):
@@ -48,7 +53,12 @@ def discover(
     progress(
         f"Listing the resources of account {caller['Account']} in {scope.region}. Nothing is changed."
     )
-    inventory = read_inventory(api)
+    owners = Owners()
+    if scope.stacks:
+        owners = read_owners(api, partial(filter, lambda stack: scope.names_stack(stack.names)))
+    if failure := scope.stack_failure(owners):
+        raise Malformed(f"Nothing was checked. {failure.limitation(api.region).text}")
+    inventory = read_inventory(api, owners)
     if not inventory.kinds:
         raise Malformed(f"Nothing was checked. {api.failures[-1].limitation(api.region).text}")
     for stack in () if api.failures else scope.stacks:
@@ -65,6 +75,11 @@ def discover(
     progress(
         f"Reading {len(wanted):,} of {len(inventory.listed):,} resources, within a tenth of AWS's quotas."
     )
-    return Discovery(
-        caller["Account"], Surveyor().survey(api, inventory, [*dict.fromkeys((*wanted, *also))])
-    )
+    wanted = [*dict.fromkeys((*wanted, *also))]
+    survey = Surveyor().survey(api, inventory, wanted)
+    origins = (outcome.trail.origin for outcome in survey.outcomes)
+    if not scope.stacks and any(origin and origin.problem.settings for origin in origins):
+        # Only the drift warning needs the stacks. All other responses are reused.
+        owners = read_owners(api, lambda stacks: stacks[:MAX_INSPECTED_STACKS])
+        survey = Surveyor().survey(api, inventory._replace(owners=owners), wanted)
+    return Discovery(caller["Account"], survey)

@@ -43,7 +43,6 @@ TITLES: Mapping[Kind, str] = {
 DATABASES = frozenset({Kind.DATABASE, Kind.CLUSTER})
 STORES = DATABASES | {Kind.CACHE, Kind.TABLE, Kind.QUEUE}
 COMPUTE = frozenset({Kind.ECS, Kind.FUNCTION, Kind.GROUP})
-STACK_TAG = "aws:cloudformation:stack-name"
 OWN_STACK_TAG = "incident-commander:stack"
 """Marks the resources of a deployment of this product, which must not fix itself."""
 IGNORE_TAG = "incident-commander:ignore"
@@ -69,6 +68,8 @@ class Listed(NamedTuple):
     arn: str
     """Its region and account may be empty."""
     tags: Mapping[str, str] | None = None
+    stacks: tuple[str, ...] = ()
+    """The name of its CloudFormation stack, and then those of the stacks in which that is nested."""
 
 
 class TrailQuery(NamedTuple):
@@ -100,6 +101,8 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
     is_loaded: bool = True
     changed_ms: int = 0
     trail: TrailQuery | None = None
+    stack: str = ""
+    """The stack of the object that its calls change, such as a rule of a shared load balancer."""
 
 
 class Impact(Enum):

@@ -39,7 +39,7 @@ def part_of(
         if setting.is_restorable
         else {},
         undo_command=region.command(*setting.calls),
-        reminder="" if is_variables else drift_warning(resource),
+        reminder="" if is_variables else drift_warning(resource, (setting.name,)),
         replacement_risks=(CLOUD_SETTING,)
         if setting.is_restorable and setting.needs_approval
         else (),

@@ -12,6 +12,7 @@ from engine.integrations.aws.client import RegionAccess
 from engine.integrations.aws.model import Key
 from engine.integrations.aws.operations import Json, Region
 from engine.integrations.aws.resources.inventory import read_inventory
+from engine.integrations.aws.resources.owners import read_owners
 from engine.integrations.aws.survey import Survey, Surveyor
 from engine.platforms.observed_state import StateUnavailableError
 
@@ -63,7 +64,7 @@ class RegionPoller:
         """Poll now, with new responses about ``fresh``. This call blocks."""
         with self._polling:
             api = self.access.begin_poll(fresh)
-            inventory = read_inventory(api)
+            inventory = read_inventory(api, read_owners(api))
             with self._state:
                 since_s = clock.monotonic_s() - WANTED_S
                 self._wanted = {key: it for key, it in self._wanted.items() if it > since_s}

@@ -1,6 +1,6 @@
 """Converts a survey to the walks, findings and map that all other platforms produce. No I/O."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -49,10 +49,13 @@ def service_kind(key: Key) -> str:
     return "datastore" if key.kind in STORES else "http"
 
 
-def drift_warning(resource: Resource) -> str:
-    """Return what a person must know before the resource is changed directly, or an empty string."""
-    return resource.stack and (
-        f"Correct the CloudFormation stack {resource.stack} too, because a direct fix causes drift."
+def drift_warning(resource: Resource, settings: Sequence[str]) -> str:
+    """Return what a person must know before these settings are changed directly, or an empty string."""
+    stacks = (own.stack or resource.stack for own in resource.settings if own.name in settings)
+    stack = next(stacks, resource.stack)
+    return (
+        stack
+        and f"Correct the CloudFormation stack {stack} too, because a direct fix causes drift."
     )
 
 
@@ -131,7 +134,9 @@ class SurveyReport:
             if event
             else "",
             *problem.evidence,
-            drift_warning(self._account.resources[key]) if problem.settings else "",
+            drift_warning(self._account.resources[key], problem.settings)
+            if problem.settings
+            else "",
         )
 
     def result(self, *, is_live: bool = True) -> CollectorResult:

@@ -48,7 +48,8 @@ class _SettingsRestorer(Restorer):
 
     async def _calls(self, service: str, changes: Sequence[PartChange]) -> list[Call]:
         """Return the calls of the undo, if a fresh reading still shows the change."""
-        resource, calls = await unattended_resource(self._bindings[service]), list[Call]()
+        calls = [call for change in changes if change.saved for call in calls_of(change.saved)]
+        resource = await unattended_resource(self._bindings[service], calls)
         for it in changes:
             setting = resource.setting(it.part.name)
             if it.saved is None or setting is None or not setting.is_restorable:
@@ -59,7 +60,6 @@ class _SettingsRestorer(Restorer):
                 raise ActionRefusedError(
                     f"somebody changed {it.part.name} after the undo was planned, so nothing was overwritten"
                 )
-            calls += calls_of(it.saved)
         for call in calls:
             await require_usable(self._bindings[service], call)
         return calls

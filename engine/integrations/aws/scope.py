@@ -1,5 +1,6 @@
 """The ``[[aws]]`` settings, which select the resources to monitor. No I/O."""
 
+from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from typing import Annotated, ClassVar, Literal
 
@@ -8,8 +9,10 @@ import msgspec
 from engine.consensus.cluster.fleet_manifest import WatchedNamespace
 from engine.core.codec import digest_of, encode
 from engine.integrations.aws.binding import PROFILE, REGION, AwsResource, unescaped
-from engine.integrations.aws.model import IGNORE_TAG, OWN_STACK_TAG, STACK_TAG, Key, Kind, Listed
+from engine.integrations.aws.model import IGNORE_TAG, OWN_STACK_TAG, Key, Kind, Listed
 from engine.integrations.aws.operations import Region
+from engine.integrations.aws.reader import CallFailure
+from engine.integrations.aws.resources.owners import Owners
 
 Texts = Annotated[
     tuple[Annotated[str, msgspec.Meta(max_length=400)], ...], msgspec.Meta(max_length=64)
@@ -28,7 +31,7 @@ class AwsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     tags: Texts = ()
     """Tags of the form ``KEY`` or ``KEY=VALUE``. A new resource must have all of them."""
     stacks: Texts = ()
-    """Names of CloudFormation stacks, in which ``*`` matches any text. If there are any, a new resource must belong to one."""
+    """Names of CloudFormation stacks, in which ``*`` matches any text. If there are any, a new resource must belong to one, or to a stack that is nested in one."""
     exclude_names: Texts = ()
     """Names of resources that are not added, such as ``preview-*``."""
     mode: Literal["observe", "policy"] = "observe"
@@ -80,6 +83,17 @@ class AwsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     def covers(self, binding: object) -> bool:
         return isinstance(binding, AwsResource) and binding.location == self.location
 
+    def names_stack(self, names: Sequence[str]) -> bool:
+        """Check whether ``stacks`` matches a stack's name or that of an enclosing stack."""
+        return any(fnmatchcase(name, pattern) for name in names for pattern in self.stacks)
+
+    def stack_failure(self, owners: Owners) -> CallFailure | None:
+        """Return why the members of one of ``stacks`` are unknown, or None."""
+        for names, failure in owners.unread.items() if self.stacks else ():
+            if not names or self.names_stack(names):
+                return failure
+        return None
+
     def selects(self, resource: Listed) -> bool:
         """Check whether a resource is to be monitored. Tags that cannot be read match nothing."""
         tags, wanted = resource.tags or {}, (it.partition("=") for it in self.tags)
@@ -88,9 +102,6 @@ class AwsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
             and tags.get(IGNORE_TAG) != "true"
             and tags.get(OWN_STACK_TAG) in (None, "Watched")  # The latter is the emulator's sample.
             and all(key in tags and (not sign or tags[key] == value) for key, sign, value in wanted)
-            and (
-                not self.stacks
-                or any(fnmatchcase(tags.get(STACK_TAG, ""), it) for it in self.stacks)
-            )
+            and (not self.stacks or self.names_stack(resource.stacks))
             and not any(fnmatchcase(resource.label, it) for it in self.exclude_names)
         )

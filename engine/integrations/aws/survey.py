@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.core.aws.stacks import members_in, members_of
 from engine.core.types import ChangeKind
 from engine.integrations.aws import checks
 from engine.integrations.aws.account import Account
@@ -15,7 +16,7 @@ from engine.integrations.aws.diagnosis.ties import RECENT_CALL_MS
 from engine.integrations.aws.diagnosis.traffic import DELAY_MS, STALE_MS, traffic_of
 from engine.integrations.aws.diagnosis.trail import Origin, Outcome
 from engine.integrations.aws.diagnosis.walker import AccountWalker
-from engine.integrations.aws.model import IGNORE_TAG, STACK_TAG, Key, Kind, Resource, Setting
+from engine.integrations.aws.model import IGNORE_TAG, Key, Kind, Resource, Setting
 from engine.integrations.aws.operations import LIST_S, RARE_S, Region
 from engine.integrations.aws.reader import CallFailure, Reader
 from engine.integrations.aws.resources.access import group_settings, role_settings
@@ -24,12 +25,13 @@ from engine.integrations.aws.resources.cloudwatch import alarms_of, read_alarms,
 from engine.integrations.aws.resources.ecs_failures import STABLE_MS
 from engine.integrations.aws.resources.inventory import Inventory, read_resource
 from engine.integrations.aws.resources.names import read_aliases
+from engine.integrations.aws.resources.owners import Owners
 from engine.topology.health import Availability
 
 AUTHOR_WAIT_MS = 1_200_000
 """How long CloudTrail is asked for the author of a change."""
 MAX_PASSES = 3
-_OPTIONAL = ("cloudtrail:", "iam:", "route53:", "resourcegroupstaggingapi:")
+_OPTIONAL = ("cloudformation:", "cloudtrail:", "iam:", "route53:", "resourcegroupstaggingapi:")
 """The services whose responses show no failure."""
 
 
@@ -143,7 +145,7 @@ class Surveyor:
         )
         groups = {it["GroupId"]: it for it in listed}
         aliases = read_aliases(api) if any(it.hosts for it in found) else {}
-        resources: dict[Key, Resource] = {}
+        resources, owners = dict[Key, Resource](), inventory.owners
         for it in found:
             roles = role_settings(api.about(it.key), it) if self._compares_roles else ()
             tags = inventory.listed[it.key].tags if it.key in inventory.listed else None
@@ -151,9 +153,13 @@ class Surveyor:
             resources[it.key] = self._dated(
                 replace(
                     it,
-                    settings=(*it.settings, *group_settings(it, groups), *roles),
+                    settings=(
+                        *(_owned(own, owners) for own in it.settings),
+                        *group_settings(it, groups),
+                        *roles,
+                    ),
                     hosts=(*names, *it.hosts),
-                    stack=(tags or {}).get(STACK_TAG, ""),
+                    stack="".join(owners.of(members_of(*it.key))[:1]),
                     is_ignored=(tags or {}).get(IGNORE_TAG) == "true",
                     is_complete=it.is_complete and tags is not None,
                 ),
@@ -214,6 +220,11 @@ class Surveyor:
             ):
                 self._seen[key, name] = seen._replace(author=_author(api, setting, seen))
         return {key: it.author for key, it in self._seen.items() if it.author}
+
+
+def _owned(setting: Setting, owners: Owners) -> Setting:
+    stacks = owners.of(member for call in setting.calls for member in members_in(call.parameters))
+    return replace(setting, stack=stacks[0]) if stacks else setting
 
 
 def _author(api: Reader, setting: Setting, seen: _SeenSetting) -> str:

@@ -30,10 +30,12 @@ class _WatchedRegion:
         except StateUnavailableError:
             self.found, self._visible = {}, frozenset()
             return
-        # Without its tags, a resource would seem to have left the scope, or to have entered it.
+        # Without its tags or its stack, a resource would seem to have left the scope, or to have entered it.
         self._visible = inventory.kinds - {
             key.kind for key, it in inventory.listed.items() if it.tags is None
         }
+        if scope.stack_failure(inventory.owners):
+            self._visible = frozenset()
         candidates = (
             Candidate(
                 *(scope.binding(key), scope.selects(it), scope.digest),

@@ -26,6 +26,15 @@ from engine.core.aws.bindings import (
 from engine.core.aws.clients import AWS_ERRORS, Client, error_code
 from engine.core.aws.deployments import rolls_back_itself
 from engine.core.aws.instances import AwsInstanceReader
+from engine.core.aws.stacks import (
+    LIST_MEMBERS,
+    LIST_STACKS,
+    UNIQUE,
+    Member,
+    members_in,
+    members_of,
+    stack_objection,
+)
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import (
     Action,
@@ -79,7 +88,8 @@ class AwsExecutor:
         if known.outcome is not OutcomeKind.NOT_DONE:
             return known
         run = await self._call(self._runs.live, binding)
-        if objection := await self._call(self._objection, binding, action, run):
+        objection = await self._call(self._objection, binding, action, run)
+        if objection := objection or await self._call(self._stack_objection, binding):
             live = None if run is None else run.generation
             return ExecutorReport(OutcomeKind.NOT_DONE, live, objection)
         match action:
@@ -96,14 +106,19 @@ class AwsExecutor:
         if isinstance(binding, AutoScalingGroup) and not isinstance(action, RestartService):
             try:
                 async with asyncio.timeout(ROLLOUT_TIMEOUT_S):
-                    await self._replace_instances(binding, action.to_release)
+                    obstacle = await self._replace_instances(binding, action.to_release)
             except TimeoutError:
-                reason = "the launch template is restored, but not all instances are replaced yet"
+                obstacle = "not all instances are replaced yet"
+            if obstacle:
+                reason = f"the launch template is restored, but {obstacle}"
                 return ExecutorReport(OutcomeKind.UNKNOWN, None, reason)
         return await self._settled(key, action, binding)
 
-    async def _replace_instances(self, binding: AutoScalingGroup, release: str) -> None:
-        """Replace one instance at a time, each after its predecessor's replacement has warmed up."""
+    async def _replace_instances(self, binding: AutoScalingGroup, release: str) -> str:
+        """Replace one instance at a time, each after its predecessor's replacement has warmed up.
+
+        Return why that had to end early, or an empty string.
+        """
         ended, is_warm = "", True
         while outdated := outdated_instances(
             group := await self._call(self._runs.group, binding), release
@@ -112,12 +127,44 @@ class AwsExecutor:
             if ended in outdated or not is_complete(group) or self._is_frozen():
                 is_warm = False
             elif is_warm:
+                if objection := await self._call(self._stack_objection, binding):
+                    return objection
                 ended, is_warm = outdated[0], False
                 await self._call(self._end_instance, ended)
             else:
                 waits = ("DefaultInstanceWarmup", "HealthCheckGracePeriod")
                 pause_s, is_warm = max(group.get(it, 0) for it in waits), True
             await asyncio.sleep(pause_s)
+        return ""
+
+    def _stack_objection(self, binding: Binding) -> str:
+        """Return why CloudFormation may be at work on the resource, or an empty string."""
+        client, targets = self._runs.client("cloudformation"), self._stack_members(binding)
+        lists = {
+            LIST_STACKS: client.get_paginator("list_stacks"),
+            LIST_MEMBERS: client.get_paginator("list_stack_resources"),
+        }
+        try:
+            return stack_objection(
+                lambda name, **request: lists[name].paginate(**request).build_full_result(), targets
+            )
+        except AWS_ERRORS as error:
+            return f"a stack update cannot be ruled out: {' or '.join(lists)} has failed ({error_code(error)})"
+
+    def _stack_members(self, binding: Binding) -> list[Member]:
+        match binding:
+            case EcsService(cluster, service):
+                return members_of("ecs", f"{cluster.split('/')[-1]}/{service.split('/')[-1]}")
+            case LambdaAlias(function, alias):
+                name = function.rpartition(":")[2]
+                return [("lambda", name), ("alias", f"{name}:{alias}")]
+            case AutoScalingGroup(group):
+                template = self._runs.group(binding).get("LaunchTemplate", {})
+                return [("asg", group), *members_in(template)]
+            case SsmDocument(_, instance):
+                return [(UNIQUE, instance)]
+            case _:
+                assert_never(binding)
 
     def _objection(self, binding: Binding, action: Action, run: AwsInstance | None) -> str:
         """Return why ``action`` must not run now, or an empty string."""

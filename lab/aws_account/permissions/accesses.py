@@ -73,8 +73,6 @@ class CallAnalysis:
         if any("LaunchTemplate" in it for it in request) and facts.is_write:
             yield from self._launch(request)
         is_needed = {
-            ("cloudformation:DescribeStacks", "cloudformation:ListStacks"): "StackName"
-            not in request,
             ("ec2:DescribeLaunchTemplateVersions", "ssm:GetParameters"): "ResolveAlias" in request,
             ("autoscaling:UpdateAutoScalingGroup", "iam:PassRole"): "ServiceLinkedRoleARN"
             in request,

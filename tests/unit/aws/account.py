@@ -13,8 +13,10 @@ from engine.integrations.aws.model import Key, Kind
 from engine.integrations.aws.operations import READS, Region
 from engine.integrations.aws.reader import CallFailure, Reader
 from engine.integrations.aws.resources.inventory import read_inventory
+from engine.integrations.aws.resources.owners import read_owners
 from engine.integrations.aws.survey import Surveyor
 from engine.server.account_inspection import inspection_of
+from tests.unit.core.aws.stacks import CloudFormation
 
 SESSION = botocore.session.get_session()
 REGION = Region("eu-west-1")
@@ -84,7 +86,9 @@ class Account:
             "FunctionArn": self.function["FunctionArn"],
             "EventSourceArn": arn("sqs", "jobs"),
         }
-        self.concurrency, self.messages, self.stack_status = {}, 0, "UPDATE_COMPLETE"
+        self.concurrency, self.messages = {}, 0
+        self.cloudformation = CloudFormation()
+        self.cloudformation.add("shop", ("ECS::Service", self.service["serviceArn"]))
         self.definition_status, self.definition_tags = "ACTIVE", []
         self.responses, self.container, self.sidecars = {}, {}, []
         self.turn_s = lambda _: 0
@@ -200,27 +204,8 @@ class Account:
                     {"ResourceARN": self.service["serviceArn"], "Tags": self.tags}
                 ]
             },
-            "DescribeStackResources": lambda: {
-                "StackResources": [
-                    {
-                        "StackName": "shop",
-                        "LogicalResourceId": "Orders",
-                        "ResourceType": "AWS::ECS::Service",
-                        "Timestamp": self.now,
-                        "ResourceStatus": "UPDATE_COMPLETE",
-                    }
-                ]
-                * (request["PhysicalResourceId"] == self.service["serviceArn"])
-            },
-            "DescribeStacks": lambda: {
-                "Stacks": [
-                    {
-                        "StackName": "shop",
-                        "CreationTime": self.now,
-                        "StackStatus": self.stack_status,
-                    }
-                ]
-            },
+            "ListStacks": lambda: self.cloudformation.ListStacks(**request),
+            "ListStackResources": lambda: self.cloudformation.ListStackResources(**request),
             "ListClusters": lambda: {"clusterArns": [arn("ecs", "cluster/shop")]},
             "ListServices": lambda: {
                 "serviceArns": [self.service["serviceArn"] + it for it in self.copies]
@@ -355,7 +340,8 @@ class Account:
         )
 
     def survey(self, surveyor=None, fetch=None):
-        inventory = read_inventory(api := self.reader(fetch))
+        api = self.reader(fetch)
+        inventory = read_inventory(api, read_owners(api))
         return (surveyor or Surveyor()).survey(api, inventory, inventory.listed)
 
     def inspect(self, target=""):

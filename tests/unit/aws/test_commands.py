@@ -13,7 +13,7 @@ from engine.config.loader import read_settings
 from engine.core.codec import Malformed
 from engine.integrations.aws.client import RegionClient
 from engine.integrations.aws.find import discover
-from engine.integrations.aws.model import STACK_TAG, Key, Kind
+from engine.integrations.aws.model import Key, Kind
 from engine.integrations.aws.operations import READS, Region
 from engine.integrations.aws.scope import AwsConfig
 from tests.unit.aws.account import DB_HOST, SECRET, SITE
@@ -53,7 +53,7 @@ def test_connecting_again_adds_only_the_new_resources(connected):
 
 @pytest.mark.parametrize("scope", [("--tag", "env"), ("--tag", "env=prod"), ("--stack", "sh*")])
 def test_a_tag_or_a_stack_narrows_the_scope(connected, scope):
-    connected.tags = [{"Key": "env", "Value": "prod"}, {"Key": STACK_TAG, "Value": "shop"}]
+    connected.tags = [{"Key": "env", "Value": "prod"}]
 
     assert connect_services(*scope) == {"orders"}
 
@@ -115,7 +115,6 @@ def test_the_ledger_identifies_a_resource_with_any_name(name):
 
 
 def test_a_mistyped_stack_or_a_denied_account_is_an_error(connected):
-    connected.tags = [{"Key": STACK_TAG, "Value": "shop"}]
     with pytest.raises(Malformed, match="the stack shpo"):
         discover(AwsConfig("eu-west-1", stacks=("sh*", "shpo")))
 

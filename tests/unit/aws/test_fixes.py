@@ -11,7 +11,7 @@ from engine.changes.observer import PartsReading
 from engine.changes.tracker import ChangeTracker
 from engine.integrations.aws.client import RegionClient
 from engine.integrations.aws.definition_copies import register_call
-from engine.integrations.aws.model import IGNORE_TAG, STACK_TAG
+from engine.integrations.aws.model import IGNORE_TAG
 from engine.integrations.aws.operations import FIXES, Call, iam_action
 from engine.integrations.aws.parts import part_of
 from engine.integrations.aws.restorer import RESTORER
@@ -75,8 +75,7 @@ def circuit_breaker(account):
 
 
 def stack_update(account):
-    """CloudFormation gives an ECS service no tag with its stack's name."""
-    account.stack_status = "UPDATE_IN_PROGRESS"
+    account.cloudformation.stacks["shop"]["StackStatus"] = "UPDATE_IN_PROGRESS"
 
 
 @pytest.mark.parametrize(
@@ -91,8 +90,8 @@ def stack_update(account):
         (lambda it: setattr(it, "definition_status", "DELETE_IN_PROGRESS"), "orders:1 was deleted"),
         (stack_update, "CloudFormation is changing"),
         (
-            lambda it: it.errors.update({"cloudformation:DescribeStackResources": "AccessDenied"}),
-            "DescribeStackResources",
+            lambda it: it.errors.update({"cloudformation:ListStacks": "AccessDenied"}),
+            "ListStacks",
         ),
         (lambda it: it.deploy(3, minutes=0, running=0), "deployment"),
         (lambda it: it.deploy(3, minutes=0), "somebody changed"),
@@ -107,24 +106,6 @@ async def test_an_undo_is_refused(connected, undo, event, reason):
         await undo()
 
     assert not connected.writes
-
-
-async def test_an_undo_is_refused_while_the_root_of_its_stack_is_updated(
-    connected, undo, monkeypatch
-):
-    respond = connected.respond
-
-    def with_root(operation, request):
-        response = respond(operation, request)
-        if operation.endswith(":DescribeStacks"):
-            root = {"StackName": "all", "StackStatus": "UPDATE_IN_PROGRESS"}
-            response["Stacks"][0] |= root if request["StackName"] == "all" else {"RootId": "all"}
-        return response
-
-    monkeypatch.setattr(connected, "respond", with_root)
-
-    with pytest.raises(ActionRefusedError, match="changing the stack all"):
-        await undo()
 
 
 @pytest.mark.parametrize(
@@ -171,8 +152,6 @@ def test_a_count_needs_approval_and_is_left_to_an_autoscaler(account):
 
 
 def test_the_owning_stack_is_named(account):
-    account.tags = [{"Key": STACK_TAG, "Value": "shop"}]
-
     assert "CloudFormation stack shop" in part(account).reminder
 
 

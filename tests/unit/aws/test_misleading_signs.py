@@ -179,6 +179,38 @@ def test_a_network_load_balancer_needs_a_healthy_target(account):
     assert account.cause().check == "aws.unhealthy_targets"
 
 
+def test_a_service_that_is_scaled_to_zero_behind_a_network_load_balancer_is_down(account):
+    balancer(account, Type="network")
+    account.service |= {"desiredCount": 0, "runningCount": 0}
+    assert (account.cause().check, account.cause().is_confirmed) == ("aws.scaled_to_zero", True)
+
+
+def test_a_network_load_balancer_without_any_target_is_down(account):
+    balancer(account, Type="network")
+    account.service["loadBalancers"], account.responses["DescribeTargetHealth"] = [], {}
+    assert account.cause().check == "aws.no_targets"
+
+
+def test_a_spare_listener_of_a_network_load_balancer_is_no_outage(account, monkeypatch):
+    balancer(account, Type="network")
+    spare, respond = arn("elasticloadbalancing", "targetgroup/green/3"), account.respond
+    (listener,) = respond("elbv2:DescribeListeners", {})["Listeners"]
+    test = {"Port": 8080, "DefaultActions": [{"Type": "forward", "TargetGroupArn": spare}]}
+    account.responses["DescribeListeners"] = {"Listeners": [listener, listener | test]}
+    monkeypatch.setattr(
+        account,
+        "respond",
+        lambda name, request: {} if spare in request.values() else respond(name, request),
+    )
+    assert not account.inspect().walks
+
+
+def test_a_deployment_that_stops_first_is_no_outage_of_a_network_load_balancer(account):
+    balancer(account, Type="network")
+    account.deploy(2, minutes=0, running=0)
+    assert not account.inspect().walks
+
+
 def test_silence_is_a_warning_and_behind_a_closed_port_an_outage(account):
     account.metrics["RequestCount"] = lambda at: 900 * (at < account.ago(7))
     assert "steady requests have stopped" in warnings(account)

@@ -238,6 +238,8 @@ class AccountWalker:
             symptom = server.state
         if not front.metrics and route.entry.backend.problem:
             symptom = symptom or "no target is healthy"
+        if not front.metrics and self._has_no_targets(front, route):
+            symptom = symptom or f"port {route.entry.port} has no targets"
         # These errors may belong to any route, so they count only where something explains them.
         shared = (failure.text if failure else "") if is_api else self._own_errors(front, route)
         trail = self._behind(route) if symptom or shared else None
@@ -260,6 +262,14 @@ class AccountWalker:
             return None
         hop = self._hop(route, _PASSED if trail.keys[1:] else _FAILED)
         return symptom or shared or AWAITED, trail.behind(front.key, hop)
+
+    def _has_no_targets(self, front: Resource, route: Route) -> bool:
+        """Check whether a listener is unserved, and is neither a spare one nor about to get targets."""
+        if route.server and self._resources[route.server].desired:
+            return False
+        # Without a service, a listener may be the idle one of a blue/green deployment.
+        entries = [own for own in front.entries if own.port == route.entry.port or not route.server]
+        return all(entry.backend.is_empty for entry in entries)
 
     def _is_specific(self, trail: Trail) -> bool:
         if trail.origin is None or trail.origin.problem.check is not checks.LOGGED_ERROR:

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.core.aws.stacks import members_of
 from engine.integrations.aws.model import Key, Kind, Listed, Resource
 from engine.integrations.aws.reader import UNEXPECTED, CallFailedError, CallFailure, Reader
 from engine.integrations.aws.resources import (
@@ -18,6 +19,7 @@ from engine.integrations.aws.resources import (
     queues,
     tables,
 )
+from engine.integrations.aws.resources.owners import Owners
 from engine.platforms.parse_errors import PARSE_ERRORS
 
 _TAGGED_TYPES = (
@@ -53,10 +55,11 @@ class Inventory(NamedTuple):
     listed: Mapping[Key, Listed]
     kinds: frozenset[Kind]
     """The kinds whose list is complete."""
+    owners: Owners
 
 
-def read_inventory(api: Reader) -> Inventory:
-    """List all resources with their tags."""
+def read_inventory(api: Reader, owners: Owners) -> Inventory:
+    """List all resources with their tags and stacks."""
     tagged = api.optional(
         "resourcegroupstaggingapi:GetResources",
         ResourceTypeFilters=list(_TAGGED_TYPES),
@@ -78,8 +81,11 @@ def read_inventory(api: Reader) -> Inventory:
         kinds.add(kind)
         for it in found:
             has_own = it.tags is not None or tagged is None
-            listed[it.key] = it if has_own else it._replace(tags=tags.get(_local_arn(it.arn), {}))
-    return Inventory(listed, frozenset(kinds))
+            listed[it.key] = it._replace(
+                tags=it.tags if has_own else tags.get(_local_arn(it.arn), {}),
+                stacks=owners.of(members_of(*it.key)),
+            )
+    return Inventory(listed, frozenset(kinds), owners)
 
 
 def read_resource(

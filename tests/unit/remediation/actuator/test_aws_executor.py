@@ -5,11 +5,14 @@ from collections import Counter
 from datetime import UTC, datetime
 from typing import Any
 
+import pytest
+
 from engine.core.aws.bindings import (
     AutoScalingGroup,
     Binding,
     EcsService,
     LambdaAlias,
+    SsmDocument,
     fencing_number,
 )
 from engine.core.interfaces import ActionKey
@@ -18,6 +21,7 @@ from engine.remediation.actuator.aws_executor import AwsExecutor
 from engine.server.actuator.executors import RoutingExecutor
 from tests.unit.core.aws.ecs import Ecs
 from tests.unit.core.aws.service import clients_of
+from tests.unit.core.aws.stacks import CloudFormation
 from tests.until import until
 
 NAME = ServiceName("orders")
@@ -25,6 +29,7 @@ KEY = ActionKey(bytes(32), 0)
 
 
 def executor(binding: Binding, **services: object) -> AwsExecutor:
+    services.setdefault("cloudformation", CloudFormation())
     return AwsExecutor({NAME: binding}, clients_of(**services), look_every_s=0.01)
 
 
@@ -120,6 +125,7 @@ class AutoScaling:
             "HealthCheckType": "EC2",
             "CreatedTime": datetime(2026, 1, 1, tzinfo=UTC),
             "Instances": self.instances,
+            "LaunchTemplate": {"LaunchTemplateId": "lt-1", "Version": self.version},
         }
         return {"AutoScalingGroups": [group]}
 
@@ -139,7 +145,7 @@ class AutoScaling:
         for instance in self.instances:
             if instance["InstanceId"] == InstanceId:
                 instance["LifecycleState"] = "Terminating"
-        self.instances.append(self._instance("i-0000000000000000b"))
+        self.instances.append(self._instance("i-b0000000000000000"))
         return {}
 
 
@@ -233,3 +239,76 @@ async def test_a_crash_loop_is_rolled_back_unless_the_circuit_breaker_does_that(
 
     breaker["rollback"] = False
     assert (await aws.perform(KEY, action)).outcome is OutcomeKind.DONE
+
+
+class Ssm:
+    def __init__(self):
+        self.commands = []
+
+    def ListCommands(self, **_):  # noqa: N802
+        return {"Commands": self.commands}
+
+    def SendCommand(self, Comment, **_):  # noqa: N802, N803
+        self.commands.append({"Comment": Comment, "Status": "Success"})
+        return {}
+
+
+ARN = "arn:aws:{}:us-east-1:111122223333:{}"
+SERVICE = ("ECS::Service", ARN.format("ecs", "service/shop/orders"))
+GROUP, INSTANCE = ("AutoScaling::AutoScalingGroup", "orders"), "i-0000000000000000a"
+FUNCTION_ARN = ARN.format("lambda", "function:orders")
+ROLLBACK = RollBack(NAME, InstanceId(0, 0, "2"), "1")
+ALIAS_ROLLBACK = RollBack(NAME, InstanceId(0, 0, "1"), "3")
+ECS_ROLLBACK = RollBack(NAME, InstanceId(0, 0, "shop:1"), "shop:2")
+RESTART = RestartService(NAME, InstanceId(fencing_number(INSTANCE), 0, "2"))
+
+
+@pytest.mark.parametrize(
+    ("binding", "action", "member"),
+    [
+        (EcsService("shop", "orders"), ECS_ROLLBACK, SERVICE),
+        (EcsService(ARN.format("ecs", "cluster/shop"), "orders"), ECS_ROLLBACK, SERVICE),
+        (AutoScalingGroup("orders", "orders"), ROLLBACK, GROUP),
+        (AutoScalingGroup("orders", "orders"), ROLLBACK, ("EC2::LaunchTemplate", "lt-1")),
+        (AutoScalingGroup("orders", "orders"), RESTART, GROUP),
+        (LambdaAlias(FUNCTION_ARN, "live"), ALIAS_ROLLBACK, ("Lambda::Function", "orders")),
+        (LambdaAlias("orders", "live"), ALIAS_ROLLBACK, ("Lambda::Alias", f"{FUNCTION_ARN}:live")),
+        (SsmDocument("restart", INSTANCE), RESTART, ("EC2::Instance", INSTANCE)),
+    ],
+)
+async def test_no_action_runs_beside_an_update_of_its_stack(binding, action, member):
+    stacks, ecs = CloudFormation(), Ecs()
+    ecs.start("orders")
+    ecs.service = {"taskDefinition": "task-definition/shop:1"}
+    services = {"ecs": ecs, "autoscaling": AutoScaling(), "lambda": Lambda(), "ssm": Ssm()}
+    aws = executor(binding, cloudformation=stacks, **services)
+    stacks.add("data", ("DynamoDB::Table", "orders"), status="UPDATE_IN_PROGRESS")
+    stacks.add("app", member, status="UPDATE_ROLLBACK_IN_PROGRESS")
+
+    report = await aws.perform(KEY, action)
+    assert report.outcome is OutcomeKind.NOT_DONE
+    assert "changing the stack app" in str(report)
+
+    stacks.add("app", member)
+    stacks.error = "AccessDenied"
+    report = await aws.perform(KEY, action)
+    assert report.outcome is OutcomeKind.NOT_DONE
+    assert "cloudformation:ListStacks" in str(report)
+
+    stacks.error = ""
+    assert (await aws.perform(KEY, action)).outcome is OutcomeKind.DONE
+
+
+async def test_a_stack_update_ends_the_rollback_of_a_group():
+    group, stacks = SlowGroup(), CloudFormation()
+    aws = executor(AutoScalingGroup("orders", "orders"), autoscaling=group, cloudformation=stacks)
+    rollback = asyncio.create_task(aws.perform(KEY, ROLLBACK))
+    await until(lambda: group.instances[-1]["LifecycleState"] == "Pending", 30)
+
+    stacks.add("app", GROUP, status="UPDATE_IN_PROGRESS")
+    group.instances[-1]["LifecycleState"] = "InService"
+    await until(lambda: rollback.done() or len(group.instances) > 4, 30)
+    rollback.cancel()
+
+    assert group.calls["TerminateInstanceInAutoScalingGroup"] == 1
+    assert (await rollback).outcome is OutcomeKind.UNKNOWN
