@@ -94,9 +94,8 @@ def run(args: argparse.Namespace) -> int:
     print(
         f"Wrote {path} ({path.stat().st_size / 1_000:,.0f} kB): {key}, as {agents} of "
         f"{recording.genesis.n} agents saw it.\n"
-        "Recognizable secrets, email addresses, public IP addresses, notes and diffs were removed.\n"
-        "It still has the names of your services, hosts, files and operators, and log lines.\n"
-        "A secret in a log line can remain unless it has a label such as password=.\n"
+        "Recognizable secrets, public IP addresses, notes, diffs and the free text of logs were removed.\n"
+        "It still has the names of your services, hosts, files and operators.\n"
         f"Read it before you share it:  xz -dc {path} | python3 -m json.tool | less\n"
         f"Replay it:                    {COMMAND} lab replay {path}"
     )

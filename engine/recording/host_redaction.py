@@ -1,6 +1,6 @@
 """Applies the redactor to a machine's recorded answers. No I/O.
 
-A log is masked as on a screen. Of settings, variables and commands, a recording keeps what a diff
+A log is masked as on a screen, and keeps only the free text that the inspection has quoted. Of settings, variables and commands, a recording keeps what a diff
 would show, and the names that the inspection has used. Unlike a diff it must still parse, so only
 the value itself is replaced, and not the rest of its line. It is also replaced wherever else it appears.
 """
@@ -31,6 +31,7 @@ from engine.host.kernel import is_table
 from engine.host.recording import HostRecording, StoredAnswer
 from engine.host.values import from_json, to_json
 from engine.recording.host_anonymity import StandIns
+from engine.recording.log_words import WordStandIns
 from engine.recording.request_paths import PathStandIns
 from engine.recording.stored_texts import LOG_LINE, VARIABLE, TextEditor, path_of
 
@@ -45,6 +46,7 @@ _WRITTEN_FIELD = re.compile(
 )
 """The fields of a platform that hold a user's text."""
 _LOG_FILE = re.compile(r"(?i)(?<![a-z])logs?(?:[/.]|$)|\.(?:out|err)$|/fd/")
+_PACKAGE_LOG = re.compile(r"/var/log/(?:dpkg|apt/|dnf|yum)")
 _LOG_ENTRY = re.compile(r"(?:[^\n]|\n(?=[ \t])){1,8000}")
 _REQUEST = re.compile(r'["\t][A-Z]{3,7}[ \t]\S+ HTTP/[\d.]+["\t] ?\d{3}\b')
 _STATEMENT = re.compile(r"(?i)\s*(?:select|insert|update|delete|(?:create|alter) (?:user|role)) ")
@@ -78,8 +80,8 @@ _PROSE = re.compile(r"[^=@]*\b[Pp]assword [a-z]+ [a-z]+ [^=@]*")
 class HostRedactor:
     """Redacts the JSON values of one recording."""
 
-    def __init__(self, conclusions: Iterable[str] = ()) -> None:
-        """``conclusions`` is the outline of the inspection, whose names are on its screen anyway."""
+    def __init__(self, conclusions: Iterable[str] = (), shown: str = "") -> None:
+        """``conclusions`` is the outline of the inspection, and ``shown`` the text of its results."""
         named = [it.partition(" ")[2] for it in conclusions if it.startswith(("service ", "site "))]
         self._names = {"secret", *_names_in(" ".join(named))}
         words = {word for it in named for word in re.findall(r"[a-z]+", it) if is_secret_name(word)}
@@ -95,6 +97,8 @@ class HostRedactor:
         self._replacer = TextEditor(self._without_repeated)
         self._addresses = StandIns()
         self._paths = PathStandIns(self._names)
+        self._log_words = WordStandIns()
+        self._log_words.learn(shown)
 
     def recording(self, recording: HostRecording) -> HostRecording:
         """Return the redacted recording, and learn its secrets for later calls of ``value``."""
@@ -105,7 +109,11 @@ class HostRedactor:
             self._repeated = re.compile("|".join(map(re.escape, longest)))
         for it in masked:
             self._addresses.learn(it, is_log=_is_log(it), is_file=bool(_FILES.match(it.reading)))
-        return replace(recording, answers=[self._finished(it) for it in masked])
+        finished = [self._finished(it) for it in masked]
+        for answer in finished:
+            self._log_words.learn(json.dumps(answer.subject, ensure_ascii=False))
+            TextEditor(partial(self._learn_words, _is_log(answer))).value(answer.value)
+        return replace(recording, answers=[self._without_free_text(it) for it in finished])
 
     def value(self, plain: Any) -> Any:  # noqa: ANN401 - A JSON value.
         """Mask plain JSON in the same way as the recording: its own secrets, and those of the recording."""
@@ -132,6 +140,33 @@ class HostRedactor:
             self._names.update(_names_in(str(it.value).replace("\\n", " ")))
         elif it.reading.startswith(("aws.", "docker.", "tool.", "test.program")):
             editor.value(it.value)
+
+    def _learn_words(self, is_log: bool, text: str, name: str) -> str:
+        if not (is_log or name in _LOG_FIELDS):
+            editor = TextEditor(partial(self._learn_words, is_log))
+            for line in text.split("\n") if editor.document(text) is None else ():
+                if editor.document(line) is None and not LOG_LINE.match(line):
+                    self._log_words.learn(line)
+        return text
+
+    def _without_free_text(self, answer: StoredAnswer) -> StoredAnswer:
+        def edit(is_log: bool, text: str, name: str) -> str:
+            is_log = is_log or name in _LOG_FIELDS
+            editor = TextEditor(partial(edit, is_log))
+            if (document := editor.document(text)) is not None:
+                return document
+            lines = text.split("\n")
+            for index, line in enumerate(lines):
+                if (document := editor.document(line)) is not None:
+                    lines[index] = document
+                elif (is_log or LOG_LINE.match(line)) and not _REQUEST.search(line):
+                    lines[index] = self._log_words.in_line(line)
+            return "\n".join(lines)
+
+        if answer.reading == "test.page" or _PACKAGE_LOG.match(path_of(answer)):
+            return answer  # Anybody may request the page.
+        value = TextEditor(partial(edit, _is_log(answer))).value(answer.value)
+        return replace(answer, value=value)
 
     def _editor(self, kind: str) -> TextEditor:
         return TextEditor(partial(self._text, kind), words=self._words)

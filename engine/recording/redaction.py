@@ -11,9 +11,11 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.core.redaction import redact_example, redact_export
+from engine.core.redaction.prose import edit_quotations
 from engine.core.types import PlanProposed, PlanRequested
 from engine.recording.file import IncidentRecording, RecordedInput
 from engine.recording.host_anonymity import StandIns
+from engine.recording.log_words import WordStandIns
 from engine.remediation.resources.bindings import Binding
 
 REMOVED = "<removed>"
@@ -36,12 +38,18 @@ FieldEditor = Callable[[str, str], str]
 
 def redacted(recording: IncidentRecording) -> IncidentRecording:
     """Return ``recording`` without secrets, personal data, public addresses, notes and diffs."""
-    addresses = StandIns()
+    addresses, words = StandIns(), WordStandIns()
+    words.learn(msgspec.json.encode(recording.manifest).decode())
 
     def edit(field: str, text: str) -> str:
         if field in _FREE_TEXT and text:
             return "" if field in ("stack", "diff") else REMOVED
-        return addresses.in_text(redact_example(text) if field in _LOGGED else redact_export(text))
+        if field in _LOGGED:
+            return addresses.in_text(words.in_line(redact_example(text)))
+        shown = redact_export(text)
+        is_logged = field == "template"
+        shown = words.in_line(shown) if is_logged else edit_quotations(shown, words.in_line)
+        return addresses.in_text(shown)
 
     bindings = _without_arguments(msgspec.to_builtins(recording.resources))
     resources = msgspec.convert(bindings, dict[str, Binding])

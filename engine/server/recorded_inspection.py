@@ -70,7 +70,9 @@ def record_inspection(request: InspectionRequest) -> tuple[Inspection, Inspectio
     """
     with observing(host := RecordingHost()):
         found = request.run()
-    redactor = HostRedactor(outline(found))
+    redactor = HostRedactor(
+        outline(found), repr((found.report.findings, found.causes, found.walks))
+    )
     answers = redactor.recording(host.recording)
     stored = replace(request, config=_for_replay(request.config))
     return found, InspectionRecording(

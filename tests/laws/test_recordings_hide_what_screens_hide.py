@@ -1,6 +1,7 @@
 """A recording has nothing that a diff or a quoted log line masks."""
 
 import json
+import re
 
 import pytest
 
@@ -32,6 +33,7 @@ def test_a_password_in_a_setting(template: str) -> None:
     is_named = template in (*NAMED, *NAMED_VARIABLES)
     for password in (*PASSWORDS, *["correcthorse"] * is_named):
         for reading, value in forms_of(template, password):
+            assert password in str(to_json(value)) or not password.isalnum()
             assert password not in recorded(reading, value)
 
 
@@ -42,3 +44,20 @@ def test_a_secret_or_a_personal_value_in_a_log(marked: str) -> None:
 
     for reading, value in (("log.part", line), ("test.program", json.dumps({"MESSAGE": line}))):
         assert [it for it in hidden if it in recorded(reading, value)] == []
+
+
+@pytest.mark.parametrize(
+    ("reading", "form"),
+    [("log.part", "§"), ("log.part", '{"msg": "§"}'), ("test.program", '{"MESSAGE": "§"}')],
+)
+def test_free_text_stays_only_if_the_screen_has_quoted_it(reading: str, form: str) -> None:
+    line = "Cannot ship to Jürgen Okafor in Leeds: no such table: reviews"
+    host = HostRecording(
+        Instant(0, 0), [StoredAnswer("", reading, ["/f"], 0, to_json(form.replace("§", line)))]
+    )
+
+    hidden, quoted = (str(HostRedactor(shown=it).recording(host).answers) for it in ("", line))
+
+    assert "no such table: reviews" in hidden
+    assert not re.search("rgen|Okafor|Leeds", hidden)
+    assert "Okafor in Leeds" in quoted

@@ -101,9 +101,9 @@ _LIBRARY = re.compile(
 )
 
 _QUOTATION = re.compile(
-    # What a person wrote for responders, the name of a change or an alert, and the result of an own check
-    r"(?P<own>(?:\b(?:alert|alarm|undo|reject|under|look for|commits?:|changed:|[Nn]otes?:|noted:?|by the agents\):)"
-    r"|\bThe check \S+ (?:passes|warns|is critical):) “[^“”]*”(?:(?:,| and) “[^“”]*”)*)"
+    # What a person wrote for responders, and the name of a change or an alert
+    r"(?P<own>\b(?:alert|alarm|undo|reject|under|look for|commits?:|changed:|[Nn]otes?:|noted:?|by the agents\):)"
+    r" “[^“”]*”(?:(?:,| and) “[^“”]*”)*)"
     # A cut may have removed either quotation mark.
     r"|(?<=“)(?:[^“”]|“[^“”]*”)+|(?<=…)[^“”]+(?=”)"
 )

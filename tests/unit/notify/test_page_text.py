@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.core.redaction.prose import without_free_text
+from engine.core.redaction.prose import edit_quotations, without_free_text
 from engine.notify.ask_subprocess import AskOutput, AskSection, AskStatement
 from engine.notify.channel import Notification
 from engine.notify.channels.slack_reply import render_answer_error, render_slack_answer
@@ -198,8 +198,14 @@ def test_no_field_has_the_text_but_the_page_has_its_type_its_place_and_a_command
         "the alert “Checkout Slow” about shop is firing",
         "a release with 2 commits: “4f3efd4 Add coupons” and “5a1bc22 Thank Erika”",
         "Notes: “Erika is on it”",
-        "The check toner is critical: “Magenta is at 2 %”.",
     ],
 )
 def test_what_was_written_for_responders_stays(title):
     assert for_page(message(title=title)).title == title
+
+
+def test_a_plugins_status_line_keeps_its_figures_but_no_free_text():
+    load = "The check load is critical: “CRITICAL - load average: 9.1, 8.0, 7.2”."
+    assert edit_quotations(load, without_free_text) == load
+    order = "The check orders is critical: “CRITICAL - order of Jane Doe is stuck”."
+    assert edit_quotations(order, without_free_text).endswith("“CRITICAL - <text>”.")

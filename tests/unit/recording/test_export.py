@@ -7,6 +7,7 @@ import re
 import shutil
 from pathlib import Path
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -124,6 +125,15 @@ def test_the_arguments_of_commands_and_mapped_addresses_are_removed(exported):
         roll_back=("/bin/deploy", "{release}"),
     )
     assert found.release.startswith("::ffff:11.0.")
+
+
+def test_the_free_text_of_a_log_is_replaced(exported):
+    record = LogRecord(1.0, "payments", "error", "LookupError: payments has no customer Jane Doe")
+    (first, *_), value = exported.inputs, msgspec.Raw(msgspec.json.encode(record))
+
+    (found,) = redacted(replace(exported, inputs=(replace(first, value=value),))).inputs
+
+    assert re.search(rb"LookupError: payments has no \w+ Xq\w+ Xq\w+", bytes(found.value))
 
 
 def test_a_plan_with_a_users_command_survives_the_redaction(exported):

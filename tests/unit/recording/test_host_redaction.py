@@ -107,7 +107,7 @@ def test_a_private_key_and_a_file_of_secrets_lose_their_content():
         '{"MESSAGE": "FATAL: password authentication failed for user shop"}\n',
         "PWD=/srv/shop\0Before=ask-password.service shop.service\0",
         'error: password authentication failed for user "shop"\n    at parse (/srv/a.js:1:2) {\n',
-        "2027-01-01 10:00:00 DB Error: no connection (GET /), then 'GET /cart'.\n",
+        "2027-01-01 10:00:00 DB Error: no connection (GET /), then 'GET /status'.\n",
         "mailbox_transport = lmtp:unix:private/dovecot-lmtp\n",
         "Id=getty@tty1.service\nPrivateTmp=yes\nAfter=postgresql@15-main.service\n",
         f"-----BEGIN CERTIFICATE-----\n{'MIIBx9Qz7Kp2' * 5}\n-----END CERTIFICATE-----\n",
