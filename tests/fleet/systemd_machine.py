@@ -33,9 +33,12 @@ ln -s /proc/self/fd "$root/dev/fd"
 # Only what the tests start, and the journal; none of the machine's own services.
 printf '[Unit]\nRequires=systemd-journald.service\nAfter=systemd-journald.service\nAllowIsolate=yes\n' \
     >"$root/etc/systemd/system/test.target"
-ln -sf /dev/null "$root/etc/systemd/system/systemd-tmpfiles-setup.service"
+for unit in systemd-tmpfiles-setup systemd-sysctl; do
+    ln -sf /dev/null "$root/etc/systemd/system/$unit.service"
+done
 cd "$root"
 pivot_root . old
+PATH=$TEST_MACHINE_PATH  # The new root lacks the restricted PATH if /tmp is a filesystem of its own.
 umount -l /old
 exec env -i container=test PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     /lib/systemd/systemd --system --unit=test.target --show-status=no

@@ -205,8 +205,12 @@ async def test_the_restart_policy_restarts_what_hangs_too(shop: RunningShop) -> 
 
 async def test_a_harmless_release_goes_live_without_a_failed_request(shop: RunningShop) -> None:
 
+    # A request that an earlier test has stalled can still time out.
+    began = len(shop.load_log())
+
     async def well() -> bool:
-        return not any(second.bad for second in shop.load_log()[-3:])
+        seconds = shop.load_log()[began:]
+        return len(seconds) >= 5 and not any(second.bad for second in seconds[-5:])
 
     await eventually(well)
     before = shop.failed_requests()

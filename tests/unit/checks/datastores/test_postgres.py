@@ -250,6 +250,7 @@ def test_a_lock_is_replayed_without_the_literals_of_queries(server, monitor):
 
 
 @pytest.mark.skipif(not WITH_TLS, reason="needs Debian's PostgreSQL")
+@pytest.mark.programs("openssl")
 def test_tls_is_used_once_it_is_offered_without_loading_any_certificates(monkeypatch):
     monkeypatch.setattr(servers, "postgres_bin_directory", lambda: WITH_TLS[-1].parent)
     with postgres() as (process, port), closing((server := Server(process, port)).admin):
