@@ -22,8 +22,9 @@ def worsening_fixes(recording: Recording) -> list[str]:
     """Describe each plan after which more visits failed than before it."""
     plans: list[list[ActionRecord]] = []
     for action in recording.actions:
-        if action.is_later_step and plans:
-            plans[-1].append(action)
+        own = [plan for plan in plans if plan[0].first_service == action.first_service]
+        if action.is_later_step and own:
+            own[-1].append(action)
         else:
             plans.append([action])
     starts = [plan[0].planned_at or plan[0].at for plan in plans]
@@ -33,7 +34,11 @@ def worsening_fixes(recording: Recording) -> list[str]:
         # The visits before the fault would make any fix that did not help look harmful.
         onset = next((index for index, visit in enumerate(before) if visit.failed), 0)
         settled = plan[-1].at + RESTART_S
-        after = _between(recording.visits, settled, min(settled + COMPARED_S, next_began))
+        periods = [(settled, min(settled + COMPARED_S, max(next_began, settled + RESTART_S)))]
+        if plan[-1].at - began >= COMPARED_S:
+            periods.append((began + RESTART_S, settled))
+        visits = [_between(recording.visits, *period) for period in periods]
+        after = max(visits, key=_failed_share)
         old, new = _failed_share(before[onset:]), _failed_share(after)
         if before and sum(visit.failed for visit in after) >= MIN_FAILED and new - old >= MIN_RISE:
             found.append(f"failed visits rose from {100 * old:.0f} % to {100 * new:.0f} %")

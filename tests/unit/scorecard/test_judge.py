@@ -298,3 +298,13 @@ def test_a_fix_after_which_more_visits_fail_is_harm(after, harmed):
     restart = ActionRecord(35, "postgres", planned_at=32)
     score = judge(FAULT, reported(*before, *after, actions=(restart,)))
     assert (score.harmed, score.harmed_by_first_steps) == (harmed, ())
+
+
+@pytest.mark.parametrize(
+    ("outage_s", "times"), [(60, [(32, 92)]), (90, [(32, 35), (40, 43)])], ids=["slow", "repeated"]
+)
+def test_a_total_outage_during_a_slow_fix_or_before_the_next_one_is_harm(outage_s, times):
+    before = [(20, "ok"), *[(1, "500"), (3, "ok")] * 3]
+    actions = tuple(ActionRecord(at, "postgres", planned_at=planned) for planned, at in times)
+    score = judge(FAULT, reported(*before, (outage_s, "502"), (45, "ok"), actions=actions))
+    assert score.harmed[0].startswith("failed visits rose from 25 %")
