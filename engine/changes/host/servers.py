@@ -50,6 +50,8 @@ class Server(msgspec.Struct, frozen=True, kw_only=True):
     """Further options with a value that the check needs as the server got them."""
     loading: Loading = Loading.MAIN_PROCESS
     is_web_server: bool = False
+    runs_code: bool = True
+    """Whether the server can load an application into its own processes, as Apache does with PHP."""
     entry_points: dict[str, str] = {}
     """The scripts with which container images start the server, each with the program that checks."""
     reload_signal: str = ""

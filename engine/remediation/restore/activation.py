@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from engine.changes.observer import Part
-from engine.changes.read.host.processes import is_sleeping_loop
+from engine.changes.read.host.processes import is_sleeping_loop, only_serves_files
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.types import ChangeKind, InstanceId, RestartService
 from engine.host.identity import is_root
@@ -20,9 +20,11 @@ def is_reload_enough(binding: LocalBinding, status: ServiceStatus, parts: Sequen
 
 
 def needs_activation(status: ServiceStatus, parts: Sequence[Part]) -> bool:
-    """Check whether a service may still hold the replaced state, which a sleeping loop does not."""
+    """Check whether a service may still hold the replaced state."""
     is_code = bool(parts) and all("checkout" in it.restore for it in parts)
-    return not (is_code and status.alive and status.process and is_sleeping_loop(status.process))
+    if not (is_code and status.alive and status.process):
+        return True
+    return not (is_sleeping_loop(status.process) or only_serves_files(status.process))
 
 
 async def activate(

@@ -140,6 +140,13 @@ def is_sleeping_loop(pid: int) -> bool:
     return is_inline and 0 < len(others) < len(commands)
 
 
+def only_serves_files(pid: int) -> bool:
+    """Check whether a process and all its children are a web server that runs no application's code."""
+    family = filter(None, map(read_process, process_tree(pid, MAX_WRAPPERS)))
+    servers = [server_of(process.executable) for process in family]
+    return bool(servers) and all(server and not server.runs_code for server in servers)
+
+
 def _may_have_been_read(path: str) -> bool:
     try:
         status = files.status(path)

@@ -2,6 +2,7 @@
 
 import asyncio
 import hashlib
+import shutil
 import subprocess
 import sys
 from contextlib import asynccontextmanager, closing, suppress
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 
 from engine.changes.observer import Part
 from engine.changes.read.files import FileReader
+from engine.changes.read.host.processes import only_serves_files, read_process
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import ChangeKind, Digest, OutcomeKind, RevertChange, ServiceName
@@ -24,6 +26,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.restore import journal
 from engine.server.actuator.executors import RoutingExecutor
 from engine.server.nodes.partitioned import SerializedExecutor
+from tests.programs import installed
 from tests.unit.checks.datastores.servers import until
 from tests.unit.remediation.restore.trees import commit
 
@@ -356,6 +359,19 @@ async def test_the_undo_of_a_checkout_restarts_a_loop_only_while_it_works(site, 
     assert report.outcome is OutcomeKind.DONE, report.reason
     assert await site.current(APP) == states[0]
     assert ((await site.reader.look(APP)).process != before.process) is is_restarted
+
+
+@pytest.mark.parametrize(("name", "expected"), [("nginx", True), ("apache2", False)])
+def test_only_a_server_that_runs_no_code_serves_a_checkout_without_a_restart(
+    tmp_path, name, expected
+):
+    program = shutil.copy(installed("sleep"), tmp_path / name)
+    with subprocess.Popen([program, "600"]) as process:
+        try:
+            until(lambda: read_process(process.pid))
+            assert only_serves_files(process.pid) is expected
+        finally:
+            process.kill()
 
 
 class Killed(BaseException):
