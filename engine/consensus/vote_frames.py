@@ -63,8 +63,9 @@ def parse_vote_log(data: bytes) -> tuple[tuple[AnyRecord, ...], int]:
         if end > len(data):
             break
         group = data[position + GROUP_HEADER_BYTES : end]
-        if zlib.crc32(group) != checksum:
-            if end == len(data):
+        # After a crash, a file can end in zeros, which look like empty groups.
+        if not group or zlib.crc32(group) != checksum:
+            if end == len(data) or not any(data[position:]):
                 break
             raise VoteGroupCorrupt(position)
         decoded = _decoder.decode(group)

@@ -120,10 +120,13 @@ def open_rebuildable(path: Path, open_store: Callable[[], _Store], *, check: boo
 def move_aside(path: Path) -> None:
     """Rename a damaged SQLite file to ``NAME.damaged``, which replaces an earlier such file."""
     aside = path.with_suffix(DAMAGED_SUFFIX)
+    # Files without their database are those of an interrupted move, and stay.
+    is_replacing = aside.exists()
     # The WAL goes first, or SQLite would replay it into a new file after a crash between the steps.
     for suffix in ("-wal", "-shm", "-journal", ""):
         target = aside.with_name(aside.name + suffix)
-        target.unlink(missing_ok=True)
+        if is_replacing:
+            target.unlink(missing_ok=True)
         with suppress(FileNotFoundError):
             path.with_name(path.name + suffix).rename(target)
     log.warning("damaged_file_moved", file=str(path), to=aside.name)

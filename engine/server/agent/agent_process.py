@@ -44,6 +44,7 @@ from engine.core.codec import encode
 from engine.core.interfaces import Bus
 from engine.core.io.reserved_space import LOG_RESERVE_BYTES, WAL_RESERVE_BYTES
 from engine.core.io.shared_files import inbox_path, own_exchange
+from engine.core.io.sqlite_files import DAMAGED_SUFFIX
 from engine.core.paths import DataPaths
 from engine.core.process.cpu_wait import waited_ms
 from engine.core.process.disk_space import DiskSpaceGuard, keep_space_reserved
@@ -139,6 +140,7 @@ class Agent:
         self._another_fleet = asyncio.Event()
         self._saying: set[asyncio.Task[int]] = set()
         move_aside_if_damaged(folder / "ledger.sqlite")
+        has_run_before = bool(generation) or (folder / f"ledger{DAMAGED_SUFFIX}").exists()
         self._store = SqliteLedger(folder / "ledger.sqlite", genesis)
         # Use the engine's snapshot if this agent lost its ledger. At bootstrap there is none yet.
         start_ledger_from_snapshot(
@@ -185,7 +187,7 @@ class Agent:
             ),
             on_execute=self._stored,
             # A successor's vote log is created before its key. Without the log, the key is invalid.
-            may_begin=False if generation else None,
+            may_begin=False if has_run_before else None,
         )
         self._submitter = Submitter(
             bus,

@@ -134,7 +134,7 @@ KINDS = (
     DataFileKind("bus/**", "the bus's users", MIB, "overwritten", False),
     _log("fleet/logs/*.out", "logs of the demo shop"),
     DataFileKind("fleet/**", "the demo shop", 4 * GIB, f"{COMMAND} demo, for as long as it runs", False),
-    DataFileKind("**/*.damaged", "a damaged SQLite file that was moved aside", None, "one for each file; you may delete it", False),
+    DataFileKind("**/*.damaged", "a damaged SQLite file that was moved aside", None, "one for each file; keep a ledger until admin verify passes", False),
     DataFileKind("**/lock", "a process lock", 0, "always empty", False),
     DataFileKind("**/*.lock", "a process lock", 0, "always empty", False),
 )  # fmt: skip

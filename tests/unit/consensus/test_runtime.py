@@ -437,6 +437,7 @@ async def test_voting_pauses_while_the_disk_is_full_and_then_resumes(
     submitted = asyncio.create_task(four.submitter().submit(_freeze("x")))
 
     await until(lambda: not all(vars(it)["_room"].is_there for it in four.runtimes.values()))
+    assert not all(runtime.ready for runtime in four.runtimes.values())
     assert {store.head[0] for store in four.stores.values()} == {0}
     free[0] = MIN_FREE_BYTES
     async with asyncio.timeout(20):

@@ -7,6 +7,7 @@ import pytest
 
 from engine.consensus.effects import StableCheckpointRecord, VoteRecord
 from engine.consensus.messages import StableCheckpoint
+from engine.consensus.vote_frames import MAGIC, VoteGroupCorrupt, parse_vote_log
 from engine.consensus.vote_log import VoteLog, VotesDamaged
 
 ONE, TWO, THREE = VoteRecord(b"one"), VoteRecord(b"two"), VoteRecord(b"three")
@@ -106,3 +107,9 @@ def test_on_a_full_disk_the_log_is_compacted_without_a_new_file(
     assert _reopened(path) == (THREE, stable, ONE)
     path.write_bytes(path.read_bytes()[: before.st_size + 20])
     assert _reopened(path) == (ONE, stable, TWO)
+
+
+def test_zeros_after_the_last_group_are_an_interrupted_write() -> None:
+    assert parse_vote_log(MAGIC + bytes(64)) == ((), len(MAGIC))
+    with pytest.raises(VoteGroupCorrupt):
+        parse_vote_log(MAGIC + bytes(64) + b"x")
