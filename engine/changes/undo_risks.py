@@ -55,6 +55,7 @@ _USER_VARIABLE = re.compile(
 )
 """Many images take their user from a variable."""
 _LONG_OPTION = re.compile(
+    r"(?<!\S)(?:-[ug]|--(?:user|group|[ug]id))[= ]?\d+(?!\S)|"
     r"(?<!\S)--(?!log)[a-z][\w.-]*+(?![= ]\d+[a-zA-Z]{0,3}(?!\S))(?:[= ][^-\s]\S*)?"
 )
 _RUNS_CONTAINER = re.compile(r"\b(?:docker|podman|nerdctl) (?:container )?(?:run|create) ")
@@ -208,7 +209,7 @@ def risk_warning(risk: str) -> str:
 
 
 def granting_options(command: Iterable[str]) -> list[str]:
-    """Return the long options of a container's command, except those that set a quantity or the log."""
+    """Return a command's numeric user and group, and its long options that set no quantity or log."""
     return _LONG_OPTION.findall(" ".join(command))
 
 

@@ -9,12 +9,14 @@ import pytest
 
 from engine.platforms.health_checks import is_health_path
 from tests.fleet.commands import ROOT
+from tests.fleet.namespaces import needs_namespaces
+from tests.programs import MACHINE_PATH
 
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.world,
     pytest.mark.timeout(2_400),
-    pytest.mark.skipif(os.geteuid() != 0, reason="a reference fleet needs root"),
+    *needs_namespaces("apt-get", "curl", "ip"),
 ]
 SCRIPT = """
 for fault in $2; do bash "$HERE/break.sh" $fault on; done
@@ -31,9 +33,10 @@ for fault in $2; do bash "$HERE/break.sh" $fault on; done
 )
 def test_looking_changes_nothing(fleet, faults, broken):
     home = ROOT / "lab/fleets" / fleet
-    subprocess.run([home / "setup.sh"], check=True)
+    environment = os.environ | {"PATH": MACHINE_PATH}
+    subprocess.run([home / "setup.sh"], check=True, env=environment)
     argv = (home / "run.sh", "bash", "-ec", SCRIPT, ROOT, sys.executable, faults)
-    printed = subprocess.check_output(argv, text=True)
+    printed = subprocess.check_output(argv, text=True, env=environment)
     report = json.loads(printed.partition("report: ")[2].partition("\n")[0])
 
     assert broken in report["output"]

@@ -213,7 +213,7 @@ def unknown_values(line: str, name: str = "") -> Iterator[re.Match[str]]:
             yield found
         elif is_name or (not name and word[0].isalpha()) or (word.isupper() and "_" in word):
             name = word
-        elif "user" in name.lower():
+        elif re.search(r"(?i)user|login", name):
             name = "password"  # A password often follows the name of a user.
 
 
@@ -222,6 +222,8 @@ def _is_harmless(name: str, word: str) -> bool:
         return True
     if _IDENTIFIER.fullmatch(word) and announces_identifier(name, has_colon=":" in word):
         return True
+    if name == "password" and word.isalpha():
+        return is_technical(word)
     if _PASSWORD_SYMBOL.search(word) or _WORD_AND_NUMBER.search(word):
         return False
     return all(it.isalpha() or _NUMBERED.fullmatch(it) for it in _RUN.findall(word))

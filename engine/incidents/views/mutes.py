@@ -36,10 +36,10 @@ class MuteView:
         self._machine = machine
         self._window = window
         self.started_ms: dict[int, int] = {
-            it.entry: before.started_ms.get(it.entry, now_ms) if before is not None else now_ms
+            it.entry: before.started_ms.get(it.entry, now_ms) if before is not None else 0
             for it in machine.mutes.values()
         }
-        """When each mute was first seen, by the ledger entry that started it."""
+        """When each mute was first seen, by its ledger entry. That is 0 if it is older than this engine."""
         started_ms = {target: self.started_ms[it.entry] for target, it in machine.mutes.items()}
         self._filter = MuteFilter(machine, window, now_ms, probe_host, started_ms=started_ms)
         self._health = window.checks.site_health(now_ms)

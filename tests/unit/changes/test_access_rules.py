@@ -9,7 +9,13 @@ from engine.changes.access_rules import lifts_restriction
 from engine.changes.observer import Part, WriteAccess
 from engine.changes.read.files import FileContent, FileReader
 from engine.changes.read.host.writers import ServiceWriters
-from engine.changes.undo_risks import ACCESS_RULE, DATA_LOCATION, SERVICE_DATA, undo_risks
+from engine.changes.undo_risks import (
+    ACCESS_RULE,
+    DATA_LOCATION,
+    SERVICE_DATA,
+    granting_options,
+    undo_risks,
+)
 from engine.core.types import ChangeKind
 from engine.host.users import User
 
@@ -114,7 +120,10 @@ def test_the_undo_of_a_restriction_needs_approval(file, before, after):
     ],
 )
 def test_an_ordinary_edit_lifts_no_restriction(file, before, after):
-    assert set(undo_risks(part(file % after), part(file % before))) <= {DATA_LOCATION}
+    # Without a file's name, each of these may name a data store.
+    may_move_data = file is TRAEFIK or file.startswith(("database", "DB_", "AUTH_URL", "local"))
+    expected = (DATA_LOCATION,) if may_move_data else ()
+    assert undo_risks(part(file % after), part(file % before)) == expected
 
 
 def test_a_new_file_with_a_restriction_is_not_deleted_without_approval():
@@ -211,3 +220,8 @@ def test_a_rule_belongs_to_its_virtual_host(site, rule):
 def test_a_line_in_a_bare_list_of_clients_is_a_rule(line, is_rule):
     saved = b"198.51.100.1 1;\n"
     assert lifts_restriction(saved + line, saved) is is_rule
+
+
+@pytest.mark.parametrize("option", ["-u 1000", "-g1000", "--uid=1000", "--user 0"])
+def test_a_numeric_user_in_a_command_grants_rights(option):
+    assert granting_options(["gunicorn", option, "--workers 4"]) == [option]

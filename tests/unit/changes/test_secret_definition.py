@@ -9,7 +9,8 @@ import pytest
 from engine.changes.restored_secrets import removes_credential, restored_secrets
 from engine.changes.undo_risks import WEAKER_PROTECTION, undo_risks
 from engine.core.clock import SystemClock
-from engine.core.redaction import redact, redact_example
+from engine.core.redaction import MASK, redact, redact_example
+from engine.core.redaction.values import mask_unknown
 from engine.telemetry.log_commands import CommandLog
 from tests.unit.changes.test_masked_diffs import NAMED, NAMED_VARIABLES, TEXT, VARIABLES, diff, part
 
@@ -203,3 +204,8 @@ def test_plain_words_that_a_diff_masks_are_restored_only_with_approval(template,
 def test_a_redis_url_may_have_a_password_without_a_user():
     url = "REDIS_URL=redis://§@cache:6379"
     assert restored_secrets(version(url, "peartree"), version(url, "plumtree"))
+
+
+@pytest.mark.parametrize("line", ["login = shop sunflower", "user shop sunflower"])
+def test_a_plain_word_after_a_login_name_is_masked(line):
+    assert mask_unknown(line) == line.replace("sunflower", MASK)
