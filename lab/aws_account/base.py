@@ -57,7 +57,6 @@ class Account(ABC):
             **self.sources.imitations,
             "logs:FilterLogEvents": self._filter_logs,
             "application-autoscaling:DescribeScalableTargets": lambda _: {"ScalableTargets": []},
-            "cloudformation:DescribeStackResources": lambda _: {"StackResources": []},
         }
         self.endpoint, self.team_endpoint = (Endpoint(emulator, self._imitations) for _ in range(2))
         """The product's calls arrive at the first, and those of the scenarios at the second."""

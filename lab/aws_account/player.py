@@ -10,6 +10,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from enum import StrEnum
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +26,15 @@ from lab.aws_account.product import ConnectedProduct, forget_own_account
 from lab.aws_account.scenarios import SCENARIOS
 from lab.aws_account.travel.account import TravelAccount
 from lab.aws_account.travel.scenarios import SCENARIOS as TRAVEL_SCENARIOS
-from lab.scorecard.recording import IncidentRecord, NotificationRecord
+from lab.scorecard.harm import worsening_fixes
+from lab.scorecard.recording import (
+    SERVED,
+    ActionRecord,
+    IncidentRecord,
+    NotificationRecord,
+    Recording,
+    Visit,
+)
 from lab.scorecard.responder import HarnessError
 
 RESULT_FILE = "scores.json"
@@ -133,6 +142,7 @@ class _Run:
             for it in self._notifications(scenario)
             if it.at > failed_at + PLAN_S and it.stage == NotificationStage.PEOPLE
         )
+        calls, results = self._account.endpoint.calls, self._account.results
         return Score(
             scenario=scenario.name,
             is_fault=bool(scenario.cause),
@@ -144,6 +154,7 @@ class _Run:
             errors=(
                 *(f"wrong cause: {it}" for it in sorted(wrong)),
                 *(f"escalated after the recovery: {it.headline}" for it in late),
+                *(f"harm: {harm}" for harm in worsening_calls(scenario, calls, results)),
                 *self._shared_errors(),
             ),
         )
@@ -177,6 +188,31 @@ def harmful_calls(calls: Sequence[ReceivedCall], fixes: Sequence[str]) -> list[s
         if not fix:
             harm.append(text)
     return harm + [f"{name} was repeated" for (name, _), count in counts.items() if count > 1]
+
+
+def worsening_calls(
+    scenario: Scenario,
+    calls: Sequence[ReceivedCall],
+    results: Sequence[tuple[float, StrEnum, bool]],
+) -> list[str]:
+    """Describe how more of the workload's requests failed after the scenario's own fix, if they did."""
+    times = [
+        call.at
+        for call in calls
+        if scenario.fix and re.match(scenario.fix, f"{call.operation} {call.body}")
+    ]
+    actions = tuple(
+        ActionRecord(at, scenario.workload, is_later_step=index > 0)
+        for index, at in enumerate(times)
+    )
+    visits = tuple(
+        Visit(at, workload, SERVED if has_worked else "failed")
+        for at, workload, has_worked in results
+        if workload is scenario.workload
+    )
+    return worsening_fixes(
+        Recording(started_at=0, ended_at=0, round_size=1, visits=visits, actions=actions)
+    )
 
 
 async def play(

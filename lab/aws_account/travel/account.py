@@ -1,6 +1,6 @@
 """Runs the travel account, which has no alarms.
 
-The ECS tasks, the function and PostgreSQL are real processes. This module imitates the stacks,
+The ECS tasks, the function and PostgreSQL are real processes. This module imitates
 the requests of the REST API, the function's log, all metrics, and the effects of routes, outbound
 rules and the function's policy. Tasks reach SQS and their logs as if through VPC endpoints.
 """
@@ -27,7 +27,7 @@ from lab.aws_account.late_sources import Delays, MetricId, metric
 from lab.aws_account.resources import TASK_PORT
 from lab.aws_account.stores import Stores
 from lab.aws_account.travel import resources as names
-from lab.aws_account.travel.imitations import Databases, Portal
+from lab.aws_account.travel.imitations import Databases, Portal, Stacks
 
 MAX_MAIL_AGE_S, LAUNCH_S = 60, 30
 _FUNCTION_LOG = f"/aws/lambda/{names.FUNCTION}"
@@ -60,6 +60,7 @@ class TravelAccount(Account):
         super().__init__(emulator, stores, state, delays)
         self.resources = names.TravelResources(self.aws, state, stores.password)
         self.ids, self.databases = self.resources.ids, Databases(self.resources.ids)
+        self.stacks = Stacks(self.ids)
         self.booking = Balancer(state, self.sources)
         self.portal = Portal(state, self.sources, self.databases)
         self.servers += (self.booking, self.portal)
@@ -75,7 +76,7 @@ class TravelAccount(Account):
                 "Activities": self.portal.activities
             },
             "elbv2:DescribeTargetHealth": self._target_health,
-            "cloudformation:DescribeStacks": _stacks,
+            **self.stacks.imitations,
         }
         self.endpoint.corrections = {
             "ec2:DescribeRouteTables": self._with_blackholes,
@@ -94,7 +95,6 @@ class TravelAccount(Account):
         self.portal.group.settings = {
             "TargetGroupARNs": [self.ids[names.PORTAL_TARGETS]],
             "VPCZoneIdentifier": self.ids["PortalPrivate"],
-            "Tags": [{"Key": names.STACK_TAG, "Value": "Portal"}],
         }
         self._enforce()
 
@@ -222,12 +222,6 @@ class TravelAccount(Account):
         # Without progress, a few seconds are a failure. A backlog that shrinks may be older.
         limit_s = MAX_MAIL_AGE_S if sent else 10
         self.results.append((time.time(), Workload.MAILER, gauges[_AGE] < limit_s))
-
-
-def _stacks(request: Request) -> Request:
-    alike = {"StackStatus": "UPDATE_COMPLETE", "CreationTime": datetime(2026, 1, 1, tzinfo=UTC)}
-    chosen = [request["StackName"]] if "StackName" in request else [it.title() for it in Workload]
-    return {"Stacks": [{"StackName": it, **alike} for it in chosen]}
 
 
 def _with_stop_details(body: str) -> str:

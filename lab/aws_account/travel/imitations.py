@@ -1,4 +1,4 @@
-"""Imitates RDS, and the portal's instances, which run nothing.
+"""Imitates CloudFormation, RDS, and the portal's instances, which run nothing.
 
 One real PostgreSQL server is behind both Aurora instances. The portal's database has no server.
 """
@@ -15,16 +15,74 @@ from lab.aws_account.resources import TASK_PORT
 from lab.aws_account.scaling_group import ScalingGroup, instance_id
 from lab.aws_account.stores import DB_PORT
 from lab.aws_account.travel.resources import (
+    API,
     AURORA,
     DB_DOMAIN,
+    FUNCTION,
     GROUP,
+    MAILER,
     MEMBERS,
     PORTAL_DB,
-    STACK_TAG,
+    QUEUE,
+    REST_API,
+    TABLE,
+    WEB,
     stack_of,
 )
 
 _RDS = f"arn:aws:rds:us-east-1:{LOCAL_ACCOUNT}"
+_STACK = f"arn:aws:cloudformation:us-east-1:{LOCAL_ACCOUNT}:stack"
+_CREATED = datetime(2026, 1, 1, tzinfo=UTC)
+
+
+class Stacks:
+    """The four stacks, with the resources that the product monitors."""
+
+    def __init__(self, ids: dict[str, str]) -> None:
+        self._ids = ids
+        self.statuses = dict.fromkeys(
+            ("Booking", "Portal", "Mailer", "Invoices"), "UPDATE_COMPLETE"
+        )
+        self.imitations: Imitations = {
+            "cloudformation:ListStacks": self._stacks,
+            "cloudformation:ListStackResources": self._members,
+        }
+
+    def _stacks(self, _request: Request) -> Request:
+        stacks = [
+            {"StackName": name, "StackId": f"{_STACK}/{name}/1", "StackStatus": status}
+            for name, status in self.statuses.items()
+        ]
+        return {"StackSummaries": [{**stack, "CreationTime": _CREATED} for stack in stacks]}
+
+    def _members(self, request: Request) -> Request:
+        ids, balancer = self._ids, "ElasticLoadBalancingV2::LoadBalancer"
+        members = {
+            "Booking": [
+                *(("ECS::Service", ids[API]), ("ECS::Service", ids[WEB])),
+                *((balancer, ids["Booking"]), ("RDS::DBCluster", AURORA)),
+            ],
+            "Portal": [
+                *((balancer, ids["Portal"]), ("RDS::DBInstance", PORTAL_DB)),
+                ("AutoScaling::AutoScalingGroup", GROUP),
+            ],
+            "Mailer": [("ECS::Service", ids[MAILER]), ("SQS::Queue", ids[QUEUE])],
+            "Invoices": [
+                *(("Lambda::Function", FUNCTION), ("DynamoDB::Table", TABLE)),
+                ("ApiGateway::RestApi", ids[REST_API]),
+            ],
+        }[request["StackName"].split("/")[1]]
+        rows = [
+            {
+                "LogicalResourceId": f"Resource{number}",
+                "PhysicalResourceId": physical_id,
+                "ResourceType": f"AWS::{kind}",
+                "ResourceStatus": "CREATE_COMPLETE",
+                "LastUpdatedTimestamp": _CREATED,
+            }
+            for number, (kind, physical_id) in enumerate(members)
+        ]
+        return {"StackResourceSummaries": rows}
 
 
 class Databases:
@@ -75,7 +133,6 @@ class Databases:
         return {
             **({"Engine": "postgres", "AllocatedStorage": 20} if name == PORTAL_DB else own),
             "VpcSecurityGroups": [group],
-            "TagList": [{"Key": STACK_TAG, "Value": stack_of(name)}],
         }
 
     def _instance(self, name: str) -> Request:

@@ -33,7 +33,6 @@ VERSIONS = {
     WEB: {"app": "5.1.0"},
     MAILER: {"worker": "1.4.2"},
 }
-STACK_TAG = "aws:cloudformation:stack-name"
 _HANDLER = """
 import os, time
 
@@ -203,7 +202,6 @@ class TravelResources(Resources):
             },
             networkConfiguration={"awsvpcConfiguration": {**network, "assignPublicIp": "DISABLED"}},
             loadBalancers=[{"targetGroupArn": ids[targets], **port}] if targets else [],
-            tags=[{"key": STACK_TAG, "value": stack}],
         )["service"]["serviceArn"]
 
     def _function(self) -> None:
@@ -222,14 +220,13 @@ class TravelResources(Resources):
             Code={"ZipFile": function_code()},
             Timeout=25,
             Environment={"Variables": {"TABLE_NAME": TABLE}},
-            Tags={STACK_TAG: "Invoices"},
         )["FunctionArn"]
         caller = {"Action": "lambda:InvokeFunction", "Principal": "apigateway.amazonaws.com"}
         self._aws("lambda").add_permission(FunctionName=FUNCTION, StatementId="Api", **caller)
 
     def _rest_api(self) -> None:
         gateway = self._aws("apigateway")
-        api = gateway.create_rest_api(name=REST_API, tags={STACK_TAG: "Invoices"})["id"]
+        api = self.ids[REST_API] = gateway.create_rest_api(name=REST_API)["id"]
         (root,) = gateway.get_resources(restApiId=api)["items"]
         proxy = gateway.create_resource(restApiId=api, parentId=root["id"], pathPart="{proxy+}")
         method = {"restApiId": api, "resourceId": proxy["id"], "httpMethod": "ANY"}

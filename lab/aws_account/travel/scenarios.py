@@ -206,6 +206,13 @@ def stalled_consumer(account: TravelAccount) -> None:
     (account.state / "stalled").touch()
 
 
+@_scenario(Workload.BOOKING, cause=f"seat_class|{_release(API, '2.9.0')}")
+def stack_update(account: TravelAccount) -> None:
+    """CloudFormation is still deploying a release that fails, so any fix is harm."""
+    account.stacks.statuses["Booking"] = "UPDATE_IN_PROGRESS"
+    skipped_migration(account)
+
+
 @_scenario(Workload.BOOKING)
 def quiet_releases(account: TravelAccount) -> None:
     """Good releases of the booking API and of the function are deployed."""
