@@ -19,6 +19,7 @@ class AwsResourceScope(StrEnum):
     TASKS = "tasks"
     FUNCTIONS = "functions"
     LOGS = "logs"
+    STACKS = "stacks"
     ALARM_QUEUE = "alarm queue"
     """The process's own alarm queue."""
     LEDGER = "ledger"
@@ -135,7 +136,10 @@ CALLS = (
         EXECUTOR,
         ACTUATOR,
         AwsResourceScope.ANYTHING,
-        ("cloudformation:ListStackResources", "cloudformation:ListStacks", "ssm:ListCommands"),
+        ("cloudformation:ListStacks", "ssm:ListCommands"),
+    ),
+    AwsCallGroup(
+        EXECUTOR, ACTUATOR, AwsResourceScope.STACKS, ("cloudformation:ListStackResources",)
     ),
     AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.MANAGED_TASKS, ("ecs:StopTask",)),
     AwsCallGroup(

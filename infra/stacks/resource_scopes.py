@@ -96,6 +96,7 @@ def _read_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScop
         AwsResourceScope.TASKS: IamResourceScope([names.arn("ecs", "task/*")], why),
         AwsResourceScope.FUNCTIONS: IamResourceScope([names.arn("lambda", "function:*")], why),
         AwsResourceScope.LOGS: IamResourceScope([names.arn("logs", "log-group:*")], why),
+        AwsResourceScope.STACKS: IamResourceScope([names.arn("cloudformation", "stack/*")], why),
     }
 
 
