@@ -113,6 +113,8 @@ def mask_variables(line: str) -> str:
 def _mask_cached(line: str) -> str:
     """Redact and mask a line. Cached, because most of a log is the same few lines repeated."""
     line = redact(structured_message(line))[: MAX_WORDS * _WORD_LIMIT]
+    # These marks would end the quotation, and with it the masking, in a notification.
+    line = line.replace("“", '"').replace("”", '"')
     if not line.isprintable():
         line = _CONTROL.sub(" ", line)
     if "in use" in line or "bind" in line or "listen" in line:

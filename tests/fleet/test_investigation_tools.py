@@ -85,7 +85,8 @@ async def test_log_lines_need_the_flag_and_the_reports_do_not(paths: DataPaths) 
     assert MARKER not in without["log_patterns"]
     assert "--log-lines" in without["log_patterns"]
     assert without["ask"].splitlines()[1].startswith("Understood: ")
-    assert without["incident"] == with_flag["incident"]
+    assert f"“{MARKER} refused" in with_flag["incident"]
+    assert without["incident"] == with_flag["incident"].replace(f"“{MARKER} refused", "“<text>")
 
 
 async def test_only_an_assistant_with_a_key_is_offered_proposals(paths: DataPaths) -> None:
@@ -98,6 +99,7 @@ async def test_only_an_assistant_with_a_key_is_offered_proposals(paths: DataPath
     assert [it.name for it in with_key if not it.annotations.read_only_hint] == ["propose_action"]
 
 
+@pytest.mark.programs("prometheus")
 async def test_an_assistant_queries_prometheus_and_learns_of_its_mistakes(
     paths: DataPaths, tmp_path: Path
 ) -> None:

@@ -13,6 +13,7 @@ from engine.notify.json_payload import body_of
 from engine.notify.message import NotificationMessage
 from engine.notify.page_text import for_page
 from engine.stream.findings import FindingObject, ShownFinding
+from engine.telemetry.logs import mask
 
 TECHNICAL = """
 nginx: [emerg] unknown directive "proxy_pas" in /etc/nginx/conf.d/shop.conf:7
@@ -209,3 +210,9 @@ def test_a_plugins_status_line_keeps_its_figures_but_no_free_text():
     assert edit_quotations(load, without_free_text) == load
     order = "The check orders is critical: “CRITICAL - order of Jane Doe is stuck”."
     assert edit_quotations(order, without_free_text).endswith("“CRITICAL - <text>”.")
+
+
+def test_a_quotation_mark_in_a_logged_line_does_not_end_its_masking():
+    template = mask("ValueError: size 5” is not in stock for Jane Doe")
+    assert "Jane" in template
+    assert "Jane" not in edit_quotations(f"web logs “{template}”.", without_free_text)
