@@ -8,20 +8,24 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from engine.core.process.parent_watch import die_with_parent_hook
-from tests.fleet.cluster import Cluster, Thing, container, readiness, workload
+from tests.fleet.cluster import SERVES, Cluster, Thing, container, readiness, workload
 from tests.fleet.commands import by_hand, command, environment
 from tests.until import Patience
 
 NAMESPACE = "shop"
+
+
+def api(mode: str = "") -> Thing:
+    """Return a Deployment whose pod exits if it has a mode. That variable selects no data store."""
+    fails = "[ -z \"$MODE\" ] || { echo 'ERROR no column tariff'; sleep 1; exit 3; }; "
+    variables = [{"name": "MODE", "value": mode}] if mode else []
+    first = container(fails + SERVES, readinessProbe=readiness(), env=variables)
+    return workload("Deployment", "api", first, ends_within_s=2, strategy={"type": "Recreate"})
+
+
 WORKLOADS = (
     workload("Deployment", "front", container(readinessProbe=readiness()), replicas=2),
-    workload(
-        "Deployment",
-        "api",
-        container(readinessProbe=readiness()),
-        ends_within_s=2,
-        strategy={"type": "Recreate"},
-    ),
+    api(),
     workload("StatefulSet", "db", container(readinessProbe=readiness())),
     workload("DaemonSet", "agent", container()),
 )

@@ -21,7 +21,7 @@ from engine.platforms.permission import ACCOUNT
 from engine.telemetry.log_commands import CommandLog
 from tests.fleet import cluster as clusters
 from tests.fleet.cluster import Cluster, container, readiness, running_cluster, workload
-from tests.fleet.cluster_shop import ClusterShop
+from tests.fleet.cluster_shop import ClusterShop, api
 from tests.fleet.executor_harness import ExecutorHarness, open_harness
 from tests.helm import has_helm, rendered
 from tests.until import until
@@ -239,8 +239,7 @@ def test_manual_changes_open_no_incident_and_a_bad_release_is_rolled_back(
         shop.wait_for_rollout("deployment/front")
         shop.stays_silent(8, after)
 
-        bad = workload("Deployment", "api", container(FAILS), strategy={"type": "Recreate"})
-        cluster.apply(shop.namespace, bad)
+        cluster.apply(shop.namespace, api("new"))
         shop.wait_for(("api: starting after a deployment",), 60, after)
         shop.clear_away_the_ended("api")
         shop.wait_for(("  detected  ", "api"), 90, after)

@@ -2,7 +2,6 @@
 
 import json
 import lzma
-import os
 import sys
 import time
 import tomllib
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fleet.systemd_machine import systemd_machine
+from tests.fleet.systemd_machine import needs_systemd, systemd_machine
 
 REPOSITORY = Path(__file__).parents[2]
 CRON = REPOSITORY / "build/tools/cron"
@@ -18,9 +17,8 @@ pytestmark = [
     pytest.mark.fleet,
     pytest.mark.orchestrator,
     pytest.mark.timeout(900),
-    pytest.mark.skipif(
-        os.geteuid() or not CRON.exists(), reason="needs root and `make full-tools`"
-    ),
+    pytest.mark.skipif(not CRON.exists(), reason="needs `make full-tools`"),
+    *needs_systemd(),
 ]
 SETUP = r"""
 cp "$1/usr/sbin/cron" /usr/sbin/; cp "$1/etc/pam.d/cron" /etc/pam.d/

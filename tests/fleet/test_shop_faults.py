@@ -30,7 +30,10 @@ def first(effect: FaultEffect | None) -> tuple[bool, bool]:
 
 @pytest.mark.parametrize(
     "fault",
-    [FaultSequence((FaultStep(HangService("payments")), FaultStep(SILENT))), FillDisk("postgres")],
+    [
+        FaultSequence((FaultStep(HangService("payments")), FaultStep(SILENT))),
+        pytest.param(FillDisk("postgres"), marks=pytest.mark.programs("mount", "umount")),
+    ],
     ids=["hang-and-silent-link", "disk-full"],
 )
 async def test_a_fault_affects_customers_until_it_is_undone(
