@@ -1,5 +1,6 @@
 """Assembly of the collectors' results into one report, with the onset of each finding. No I/O."""
 
+import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
@@ -33,6 +34,7 @@ from engine.core.redaction import redact_output
 from engine.topology.health import Availability, ExternalHealth, SiteHealth, WorkHealth
 from engine.topology.model import SystemMap
 
+_QUOTATION = re.compile(r"(?<![^\s(])“([^“”]*)(?:”|$)")
 MAX_DETAILS = 12
 """Maximum number of detail lines in one finding."""
 MAX_NAME_CHARS = 200
@@ -227,7 +229,12 @@ class ReportBuilder:
     def _text(self, text: str, kept: str = "") -> str:
         """Return ``text`` as one line of limited length, in which all but ``kept`` is redacted."""
         start = text[: 4 * MAX_TEXT_CHARS]
-        redacted = self._redact(start.replace(kept, _KEPT) if kept else start)
+        # A notification finds an application's text by its quotation marks, which redaction replaces.
+        pieces = _QUOTATION.split(start.replace(kept, _KEPT) if kept else start)
+        redacted = "".join(
+            f"“{self._redact(piece)}”" if index % 2 else self._redact(piece)
+            for index, piece in enumerate(pieces)
+        )
         return " ".join(redacted.replace(_KEPT, kept).split())[:MAX_TEXT_CHARS]
 
     def _cleaned(self, finding: CheckFinding) -> CheckFinding:

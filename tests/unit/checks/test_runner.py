@@ -3,6 +3,7 @@ import threading
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from engine.checks.collector import (
     CheckContext,
@@ -80,6 +81,14 @@ def test_a_finding_keeps_its_onset_until_its_severity_changes():
     assert onsets == [("/new", 2_000, False), ("/", 1_000, True)]
     builder.record(disks, CollectorResult((finding(), finding("/ignored"))), 3_000)
     assert [(it.since_ms, it.preexisting) for it in builder.report(0).findings] == [(3_000, False)]
+
+
+def test_a_quotation_in_a_finding_is_redacted_and_stays_recognisable():
+    builder = builder_with(disks := Scripted())
+    summary = "The job reported “cannot bill Jane Doe, password=hunter22”."
+    builder.record(disks, CollectorResult((replace(finding(), summary=summary),)), 1_000)
+    (shown,) = builder.report(0).findings
+    assert shown.summary == summary.replace("hunter22", "<secret>")
 
 
 def test_a_check_is_healthy_only_after_a_successful_run():
