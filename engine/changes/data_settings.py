@@ -71,6 +71,12 @@ _NO_DATA_SETTING = re.compile(
 )
 _SECRET = re.compile(r"(?:pass(?:word|wd)?|secret|token|key)$")
 """The undo of a secret has its own reason for approval."""
+_DELETES_DATA = re.compile(
+    r"^(?!.*(?:cache|session|token|cookie|dns|conn|alive|idle)).*?(?<![a-z])"
+    r"(?:retention|retain|keep|expir\w*|ttl|age|days?|weeks?|months?|years?|history|quota|backups?|copies"
+    r"|rotat\w*|prun\w*|purge|clean\w*|delete|drop|remove|evict\w*|reset|wipe|truncate|seed|dry_?run)(?![a-z])"
+)
+"""A period, a count or a switch by which a service may delete what it has stored."""
 _SELECTS_BEHAVIOUR = re.compile(
     r"(?:mode|theme|lang|language|locale|currency|format|encoding|title|greeting|message|timezone|tz|level|flags?)$"
 )
@@ -222,7 +228,7 @@ def _is_harmless(setting: _Setting, words: list[str]) -> bool:
     name = setting.name
     if name == _PROGRAM or _SECRET.search(name) or _NO_DATA_SETTING.fullmatch(name):
         return True
-    if any(map(_LOCATION.search, words)):
+    if any(map(_LOCATION.search, words)) or _DELETES_DATA.search(name):
         return False
     # One valid version shows the setting's type. The other may be the mistake.
     is_quantity = any(map(_QUANTITY.fullmatch, words))

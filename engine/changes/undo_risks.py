@@ -88,8 +88,8 @@ _WORDING = {
         "Run the build again afterwards, or the service may keep running the newer code.",
     ),
     DATA_LOCATION: _Wording(
-        "the undo changes a setting that may select where data is stored",
-        "If it does, the service no longer sees what it has written since the change, so copy that first.",
+        "the undo changes a setting that may select where data is stored or how long it is kept",
+        "If it does, the service may delete data, or no longer see what it has written since the change, so copy that first.",
     ),
     DATA_STORE_VERSION: _Wording(
         "the undo changes the version of a data store",

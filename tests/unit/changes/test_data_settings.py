@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.changes.data_settings import NamedDatabase, named_database
+from engine.changes.data_settings import NamedDatabase, may_move_data, named_database
 from engine.changes.host.releases import is_migration
 from engine.changes.observer import ContentFormat, Part
 from engine.changes.read.host.trees import compare_releases
@@ -247,3 +247,29 @@ def test_a_declared_schema_counts_as_a_migration(path):
 
 def test_the_user_that_an_image_takes_from_a_variable_is_a_right():
     assert RIGHTS in risks(".env", "PUID=0", "PUID=911")
+
+
+@pytest.mark.parametrize(
+    ("name", "before", "after", "asks"),
+    [
+        ("RETENTION_DAYS", "7", "365", True),
+        ("MESSAGE_TTL", "60", "86400", True),
+        ("MAX_BACKUPS", "3", "30", True),
+        ("PURGE_ON_START", "true", "false", True),
+        ("CACHE_TTL", "60", "0", False),
+        ("KEEP_ALIVE", "5", "0", False),
+        ("PAGE_SIZE", "40", "0", False),
+    ],
+)
+def test_an_undo_that_may_make_a_service_delete_data_asks(name, before, after, asks):
+    saved, current = (
+        Part(
+            service="a",
+            kind=ChangeKind.ENVIRONMENT,
+            name="env",
+            content=f"{name}={value}".encode(),
+            format=ContentFormat.VARIABLES,
+        )
+        for value in (before, after)
+    )
+    assert may_move_data(current, saved) is asks
