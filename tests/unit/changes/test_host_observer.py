@@ -414,3 +414,15 @@ def test_a_file_that_changed_before_a_crash_may_be_the_services_data(machine: Ma
     machine.write("app/stock.toml", "pens = 3")
     machine.stop()
     assert undo_risks(machine.part("app/stock.toml"), saved) == (SERVICE_DATA,)
+
+
+def test_a_removed_module_is_a_change_that_the_running_script_has_not_loaded(machine):
+    machine.write("app/main.py", "import markup")
+    module = machine.write("app/lib/markup.py", "one")
+    machine.unit("ExecStart=/usr/bin/python3 ROOT/app/main.py")
+    machine.start("/")
+    machine.read()
+    time.sleep(0.05)  # Start times and file times have steps of 10 ms.
+    module.unlink()
+    machine.skipped_ms = 61_000
+    assert not machine.read()["code in app"].is_loaded

@@ -95,7 +95,9 @@ class CodeReader:
             if is_released and abs(now_ms - listing.changed_ms) < CHECKOUT_MS:
                 continue
             listing.is_edited |= is_released and bool(part.content)
-            if (part.content or listing.is_edited) and len(part.content) <= MAX_CONTENT_BYTES:
+            is_emptied = bool(listing.digests) and not is_released and part.key in known
+            is_listed = part.content or listing.is_edited or is_emptied
+            if is_listed and len(part.content) <= MAX_CONTENT_BYTES:
                 found.append(part)
         loading = Loading.AT_ONCE if scan.server else Loading.UNKNOWN
         return [
