@@ -16,7 +16,8 @@ from engine.changes.model import Change, JudgedChange
 from engine.core.codec import Malformed
 from engine.core.io.shared_files import checked_database
 from engine.core.io.sqlite_files import open_rebuildable, open_sqlite_readonly
-from engine.core.types import ChangeVerdict, Digest, Figure
+from engine.core.redaction.values import mask_urls
+from engine.core.types import ChangeKind, ChangeVerdict, Digest, Figure
 
 MAX_ROW_BYTES = 1 << 20
 """An entry with the longest diff needs less than a tenth of this."""
@@ -142,12 +143,24 @@ def _rows(path: Path, query: str, values: Sequence[object] = ()) -> list[Any]:
         return database.execute(prefix + query, values).fetchall()
 
 
+def _with_diff(change: Change, diff: str) -> Change:
+    """Add a stored diff. Those of release 0.5 have the paths of URLs, which may be tokens."""
+    kind = change.record.kind
+    if "://" in diff and kind in (ChangeKind.ENVIRONMENT, ChangeKind.CONFIG, ChangeKind.UNIT):
+        is_variable = kind is ChangeKind.ENVIRONMENT
+        lines = (
+            line[:1] + mask_urls(line[1:], is_variable=is_variable) for line in diff.split("\n")
+        )
+        diff = "\n".join(lines)
+    return msgspec.structs.replace(change, diff=diff)
+
+
 def _read(path: Path, clause: str, values: Sequence[object]) -> list[JudgedChange]:
     with _reading(path):
         rows = _rows(path, f"{_SELECT} {clause}", values)
         return [
             JudgedChange(
-                change=msgspec.structs.replace(msgspec.json.decode(change, type=Change), diff=diff),
+                change=_with_diff(msgspec.json.decode(change, type=Change), diff),
                 verdict=ChangeVerdict(verdict) if verdict else None,
                 reason=reason,
                 figures=msgspec.json.decode(figures, type=tuple[Figure, ...]),

@@ -12,7 +12,7 @@ from engine.changes.diffs import MAX_DIFF_LINES, NOT_SHOWN, masked_diff
 from engine.changes.masking import mask_prose
 from engine.changes.observer import ContentFormat, Part, PartsReading
 from engine.changes.settings import ChangesConfig
-from engine.changes.store.change_log import add_change
+from engine.changes.store.change_log import add_change, read_changes
 from engine.changes.store.stored_tracker import StoredTracker
 from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeKind
@@ -356,3 +356,19 @@ def test_a_plain_word_or_number_is_masked_if_nothing_shows_what_it_is(line: str)
 )
 def test_an_ordinary_edit_of_a_variable_stays_visible(line: str) -> None:
     assert f"+{line}" in diff("", line, VARIABLES).split("\n")
+
+
+def test_a_token_in_a_diff_that_an_earlier_release_stored_is_masked(tmp_path: Path) -> None:
+    stored = StoredTracker(tmp_path / "private", ChangesConfig(), redact_configuration)
+    for step in (1, 2):
+        reading = PartsReading(parts=(part(f"WORKERS={step}\n"),))
+        stored.tracker.update({"files": reading}, 1_000 + step)
+        stored.save()
+    _, (change,) = stored.undelivered(1 << 20)
+    stored.close()
+    old_diff = "+PUSH_URL=https://status.example.org/api/push/k3j9xqwe\n WORKERS=2"
+    add_change(tmp_path / "log", msgspec.structs.replace(change, diff=old_diff))
+
+    (found,) = read_changes(tmp_path / "log")
+
+    assert found.change.diff == old_diff.replace("api/push/k3j9xqwe", "<secret>")
