@@ -58,6 +58,9 @@ release = "orders:1"
 SETTINGS = """
 fleet = "fleet.toml"
 
+[automation]
+low = "auto"
+
 [resources.orders]
 type = "ecs"
 cluster = "shop"

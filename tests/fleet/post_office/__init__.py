@@ -109,7 +109,9 @@ class PostOffice:
         )
         # Edit the settings so that untried fixes need no approval.
         kept = [it for it in file.read_text().splitlines(True) if "earns_trust" not in it]
-        file.write_text("".join(kept))
+        # Without a proxy, only a probe shows that the counter serves users and is no worker.
+        probe = f'\n[probe]\nurl = "http://127.0.0.1:{self._ports}/health"\nservice = "counter"\n'
+        file.write_text("".join(kept) + probe)
         self._run("connect", *connect)
         by_hand(lambda: "data directory " in self.said("connect"), 60, self.said("connect"))
         self._run("story", *command("console", "--plain", "--run-dir", str(self.run_folder)))
