@@ -2,6 +2,6 @@
 
 from engine._compat.import_hook import install
 
-VERSION = "0.5.0"
+VERSION = "0.6.0"
 
 install()

@@ -7,7 +7,7 @@ from pathlib import Path
 from engine import VERSION
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASED = ("0.1.0",)
+RELEASED = ("0.1.0", "0.5.0")
 
 
 def test_the_package_and_the_chart_have_the_programs_version() -> None:

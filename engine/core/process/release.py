@@ -33,7 +33,7 @@ def release_running() -> str:
 
 
 def version_running() -> str:
-    """Return the package version with the digest of the running source, as in ``0.5.0+3f2a9c01b7de``."""
+    """Return the package version with the digest of the running source, as in ``0.6.0+3f2a9c01b7de``."""
     return f"{VERSION}+{release_running()}"
 
 
