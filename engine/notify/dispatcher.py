@@ -18,7 +18,7 @@ from engine.notify.notices import notice_messages
 from engine.notify.novelty import AlarmCauses
 from engine.notify.ongoing import with_ongoing
 from engine.notify.responses import NotificationResponse, NotifierOutbox
-from engine.notify.self_monitoring import NOTHING_OBSERVED, Observed, SelfMonitor
+from engine.notify.self_monitoring import ENGINE_SILENCE_MS, NOTHING_OBSERVED, Observed, SelfMonitor
 from engine.notify.settings import NotifyConfig
 from engine.notify.warnings import WarningGrouper
 
@@ -149,6 +149,8 @@ class Dispatcher:
         }
         if situation.is_assumed:
             return wanted
+        if silent_ms >= ENGINE_SILENCE_MS:  # An old status clears no warning.
+            situation = msgspec.structs.replace(situation, blind=True)
         warnings = self._memory.warnings.step(situation, now_ms, standing)
         for member in filter(self._receives_warnings, self._members):
             options = DeliveryOptions(member.habit, hears_all=True, is_called=False, is_quiet=quiet)

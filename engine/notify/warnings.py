@@ -4,7 +4,7 @@ Warnings that arise together share one notification. It is sent once, and closed
 warnings have stayed away for a while. Its text never changes in between.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import msgspec
 
@@ -76,11 +76,19 @@ class WarningGrouper(msgspec.Struct, omit_defaults=True):
         The caller also passes the names of the notifications that some channel still shows as open.
         """
         active = {it.key: it for it in situation.warnings}
-        if not situation.entries_missing:
-            self._clear(active, now_ms)
+        if not (situation.entries_missing or situation.blind):
+            self._clear({*active, *self._with_another_key(situation.warnings)}, now_ms)
         self._open(active, situation.cluster, now_ms)
         self.groups = [it for it in self.groups if _is_kept(it, now_ms, standing)]
         return [_message(it, situation.fleet) for it in self.groups]
+
+    def _with_another_key(self, warnings: Iterable[ActiveWarning]) -> Iterator[str]:
+        """Yield the keys of the jobs' warnings that go on. A key changes when its job joins or leaves the fleet."""
+        active = {(it.finding.check, it.finding.node, it.finding.object) for it in warnings}
+        for group in self.groups:
+            for key, found in group.findings.items():
+                if found.object.kind == "job" and (found.check, found.node, found.object) in active:
+                    yield key
 
     def _clear(self, active: Collection[str], now_ms: int) -> None:
         for key, known in list(self.notified.items()):

@@ -71,6 +71,8 @@ def monitored_services(
             )
         elif target.pids or service.is_remote or service.container_key:
             found.append(service)
+        elif target.is_job:  # Its findings must have the same service before its state is read.
+            found.append(replace(service, is_running=False))
     return found
 
 

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from engine.notify.engine_status import ActiveWarning, EngineStatusReport, NotificationStage
 from engine.notify.warnings import GROUP_INTERVAL_MS, WarningGrouper
 from engine.stream.findings import FindingObject, ShownFinding
@@ -83,3 +85,27 @@ def test_warnings_that_follow_each_other_share_a_notification() -> None:
     for count in range(1, len(many) + 1):
         play(grouper, 1_000 + 10 * count, 1_010 + 10 * count, *many[:count])
     assert len(play(grouper, 1_400, 1_500, *many)) == 2
+
+
+def test_the_warning_of_a_job_that_joins_the_fleet_is_not_cleared() -> None:
+    def failing(service: str, job: str = "export") -> ActiveWarning:
+        found = ShownFinding("1", "job.output", FindingObject("job", job), "it fails", "")
+        return ActiveWarning(f"{service} {job}", replace(found, service=service))
+
+    grouper = WarningGrouper()
+    ((name, _),) = play(grouper, 10, 60, failing(""))
+
+    assert (name, NotificationStage.OVER) not in play(grouper, 60, 900, failing("export"))
+    assert (name, NotificationStage.OVER) in play(grouper, 900, 990, failing("", "import"))
+
+
+async def test_a_status_that_has_become_old_clears_no_warning(tmp_path: Path) -> None:
+    async with notifier_harness(tmp_path, "webhook = true") as it:
+        await it.play(35, warnings=(warning(),))
+        await it.play(5)
+        it.clock.now_ms += 300_000
+        it.teller.think()
+        await it.play(35, warnings=(warning(),))
+
+        types = [event["type"] for event in it.office.webhook.events.values()]
+        assert [kind for kind in types if kind.startswith("warning")] == ["warning.opened"]

@@ -3,11 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
+from engine.checks.collector import ServiceTarget
 from engine.checks.model import FindingSeverity
+from engine.config.loader import EngineSettings
+from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus
+from engine.server.walks.walked_services import monitored_services
 from engine.topology.health import Availability
 from engine.work.jobs import JobMemory, judge_job
 from engine.work.model import MAX_RUNS, JobLock, JobReading, JobRun, ScheduledJob, Wait, WrittenFile
 from engine.work.scripts import expanded, final_condition, mentions_in, program_of
+from tests.cluster_harness import MANIFEST
 
 HOUR = 3_600_000
 INFO, WARNING, CRITICAL = FindingSeverity
@@ -336,3 +341,11 @@ def test_a_dump_behind_a_lock_pages_sooner_than_a_long_query(blocker, severity):
     for after_ms in (3 * HOUR, 3 * HOUR + 240_000):
         found = job.judge(after_ms, wait=wait, activity=1, blocker=blocker).finding
     assert (found.severity, found.summary.endswith(blocker)) == (severity, True)
+
+
+def test_a_job_keeps_its_service_before_its_state_is_read():
+    targets = [ServiceTarget(name="export", is_job=True), ServiceTarget(name="web")]
+
+    found = monitored_services(targets, MANIFEST, EngineSettings(), ReportedFleetStatus(()))
+
+    assert [(service.name, service.is_running) for service in found] == [("export", False)]
