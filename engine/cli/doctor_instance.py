@@ -3,7 +3,7 @@
 import asyncio
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from engine.cli.doctor_databases import database_rights
@@ -27,7 +27,7 @@ from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
 from engine.incidents.postmortem.escaping import plain
 from engine.server.actuator.actuator_status import wait_for_actuator
-from engine.server.views.notifier_client import notify_settings_of
+from engine.server.views.notifier_client import NOTIFIER_SILENT, notify_settings_of
 from engine.stream import legacy_rows
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
@@ -109,7 +109,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from isolation_findings(paths)
     yield from database_rights(paths)
     yield from node_findings(state)
-    yield _check_notifications(paths)
+    yield _check_notifications(paths, state.notices)
     yield from redundancy_findings(state, paths)
 
 
@@ -266,7 +266,7 @@ def _with_release(running: DoctorFinding, paths: DataPaths, state: ScreenState) 
     return DoctorFinding("actuator", DoctorStatus.MISSING, detail, f"{COMMAND} admin upgrade")
 
 
-def _check_notifications(paths: DataPaths) -> DoctorFinding:
+def _check_notifications(paths: DataPaths, notices: Iterable[str]) -> DoctorFinding:
     """Report whether anybody is notified of incidents that the swarm cannot fix."""
     try:
         orders = notify_settings_of(paths)
@@ -284,17 +284,15 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
             "then run `incident-commander fleet set FILE`, which prints the restart command "
             "(docs/how-to/notifications.md)",
         )
+    problem = NOTIFIER_SILENT if any(it.startswith(NOTIFIER_SILENT) for it in notices) else ""
     if not is_locked(paths.teller):
+        problem = "the notifier is not running: no notifications are sent"
+    if problem:
         units = installed_units(paths)
         log = f"tail {paths.teller}/teller.err"
         if units is not None and units.notifier.exists():
             log = f"journalctl --unit {units.notifier.name}"
-        return DoctorFinding(
-            "notifications",
-            DoctorStatus.MISSING,
-            "the notifier is not running: no notifications are sent",
-            log,
-        )
+        return DoctorFinding("notifications", DoctorStatus.MISSING, problem, log)
     referenced = settings.secret_references("notify") if (settings := settings_of(paths)) else {}
     if orders.tell is not None and (
         unusable := unusable_secret(orders.tell, lock_holder_pid(paths.teller), referenced)

@@ -32,6 +32,8 @@ EXPENDABLE = (f"OOMScoreAdjust={OOM_SCORE_ADJUST}", "OOMPolicy=continue")
 """The score must apply during the imports too. By default, one OOM kill would stop the whole unit."""
 NO_START_LIMIT = "StartLimitIntervalSec=0"
 """If systemd gave up on the engine, it would also stop the notifier."""
+WATCHDOG = ("WatchdogSec=60", "WatchdogSignal=SIGKILL")
+"""Replaces a hung notifier even if the engine cannot. SIGABRT would leave the secrets in a core dump."""
 ENVIRONMENT = ("Environment=", "EnvironmentFile=")
 _SHARED_WITH_NOTIFIER = (
     *(*ENVIRONMENT, "SupplementaryGroups=", "NoNewPrivileges=", "Nice=", "CPUWeight="),
@@ -154,7 +156,7 @@ def notifier_text(argv: Sequence[str], engine: str, actuator: str = "") -> str:
     return _text(
         "sends notifications, also about a failed engine",
         ("StopWhenUnneeded=yes", *((f"After={actuator}",) if actuator else ())),
-        (f"ExecStart={_line(argv)}", *((f"User={USER}",) if actuator else ()), *shared),
+        (f"ExecStart={_line(argv)}", *((f"User={USER}",) if actuator else ()), *WATCHDOG, *shared),
         "",
     )
 

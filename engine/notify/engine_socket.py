@@ -1,8 +1,12 @@
 """The Unix socket on which the engine sends its status to the notifier, as JSON lines."""
 
 import asyncio
+import os
+import signal
+import socket
+import struct
 from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, suppress
 from pathlib import Path
 
 import msgspec
@@ -43,6 +47,8 @@ class NotifierConnection:
         """Use the socket ``path``. The connection is opened on first use."""
         self._path = path
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+        self._pid = 0
+        """The process at the other end of the last connection, or 0 if it is in another PID namespace."""
 
     async def tell(self, situation: EngineStatusReport) -> NotifierReply:
         """Send the engine's status report to the notifier, and return the reply.
@@ -52,7 +58,12 @@ class NotifierConnection:
         """
         try:
             if self._streams is None:
+                self._pid = 0
                 self._streams = await call_socket(self._path, MAX_LINE_BYTES)
+                peer = self._streams[1].get_extra_info("socket")
+                (self._pid,) = struct.unpack(
+                    "i", peer.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 4)
+                )
             reader, writer = self._streams
             writer.write(msgspec.json.encode(situation) + b"\n")
             await writer.drain()
@@ -65,6 +76,13 @@ class NotifierConnection:
         except BaseException:
             self.close()
             raise
+
+    def kill_notifier(self) -> None:
+        """Kill the process that has just failed to reply, so that its supervisor starts another."""
+        if self._pid:
+            log.error("hung_notifier_killed", pid=self._pid)
+            with suppress(OSError):
+                os.kill(self._pid, signal.SIGKILL)
 
     def close(self) -> None:
         """Close the connection."""

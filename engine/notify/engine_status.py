@@ -418,7 +418,17 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     services: tuple[WatchedService, ...] = ()
     """The services other than jobs and muted ones."""
     is_assumed: bool = False
-    """Whether the notifier has made up this status because no engine has reported. It resolves nothing."""
+    """Whether the notifier has made up this status because no engine has reported its incidents. It resolves nothing."""
+    is_catching_up: bool = False
+    """Whether the engine is still applying old entries, so that its incidents may have ended long ago."""
+
+    def without_history(self, previous: "EngineStatusReport | None") -> "EngineStatusReport":
+        """Return this status, but while the engine catches up, with the incidents and warnings of ``previous``."""
+        if not self.is_catching_up:
+            return self
+        previous = previous or EngineStatusReport(0, "", "", 0, is_assumed=True)
+        held = ("troubles", "ended", "alarms", "warnings", "fleet_notices", "away", "is_assumed")
+        return msgspec.structs.replace(self, **{name: getattr(previous, name) for name in held})
 
 
 class ChannelTest(msgspec.Struct, frozen=True):

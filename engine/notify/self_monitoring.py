@@ -29,7 +29,7 @@ MAX_LISTED_SERVICES = 5
 NO_QUORUM = "too few agents are healthy for a quorum"
 NO_TELEMETRY = "telemetry is stale"
 NO_ENGINE = "the engine is not responding"
-NO_ENTRIES = "the engine cannot follow the ledger"
+NO_ENTRIES = "the engine has not caught up with the ledger"
 NO_STATUS = "the state of the services cannot be read"
 _DOWN, _LOOP = " down", " loop"
 """What an alarm has announced besides services. No service's name has a space."""
@@ -207,7 +207,7 @@ def _why_unhealthy(
     situation: EngineStatusReport, silent_ms: int, fault: str, failing: Sequence[FailingService]
 ) -> str:
     """Return why an outage would not be reported now, or "" if it would."""
-    if silent_ms >= ENGINE_SILENCE_MS or situation.is_assumed:
+    if silent_ms >= ENGINE_SILENCE_MS or (situation.is_assumed and not situation.is_catching_up):
         return f"{NO_ENGINE}, and {fault}" if fault else NO_ENGINE
     if fault:
         return fault
@@ -215,7 +215,8 @@ def _why_unhealthy(
         return f"{NO_TELEMETRY}. {situation.blind_reason}".rstrip(". ")
     if not situation.ready:
         return NO_QUORUM
-    if situation.ledger and situation.entries_missing and failing and not situation.troubles:
+    # A ledger alarm pages by itself, but names no service.
+    if situation.is_catching_up and (failing or not situation.ledger):
         return NO_ENTRIES
     return NO_STATUS if any(it.is_unread for it in failing) else ""
 

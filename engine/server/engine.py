@@ -884,6 +884,7 @@ class Engine:
                     ledger=ledger,
                     ledger_remedy=ledger_remedy,
                     entries_missing=not self._follower.is_complete,
+                    is_catching_up=self._follower.is_catching_up,
                     away=unexplained(self._places.silent(), self._council, self._clock.unix_ms()),
                     warnings=mutes.in_warnings(warnings),
                     fleet_notices=self._fleet_notices.recent(self._clock.unix_ms()),

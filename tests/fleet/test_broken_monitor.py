@@ -93,11 +93,14 @@ class Server:
         self.shell(f"kill -9 {self.host.pid_of('web.service')}")
 
     @property
+    def notifications(self) -> list[dict[str, object]]:
+        """The data of all notifications."""
+        return [json.loads(line)["data"] for line in self._pages.read_text().split("\n")[:-1]]
+
+    @property
     def pages(self) -> list[dict[str, object]]:
         """The data of the notifications that need a person."""
-        lines = self._pages.read_text().split("\n")[:-1]
-        found = [json.loads(line)["data"] for line in lines]
-        return [it for it in found if it["stage"] in ("people", "asks")]
+        return [it for it in self.notifications if it["stage"] in ("people", "asks")]
 
     def wait_for_page(self, *words: str, is_incident: bool = False) -> None:
         """Wait for a page whose headline has all of ``words``."""
@@ -173,6 +176,70 @@ def test_a_hung_engine_is_paged_with_the_failing_service(server: Server) -> None
 
     server.wait_for_page("web is failing", NO_ENGINE)
     server.shell(f"kill -CONT {server.host.pid_of(UNIT)}")
+
+
+@pytest.mark.parametrize("watchdog", ["60", "0"], ids=["new unit", "unit without a watchdog"])
+def test_a_suspended_notifier_fails_doctor_and_is_replaced(server: Server, watchdog: str) -> None:
+    server.start()
+    server.shell(f"""
+        sed -i 's/^WatchdogSec=.*/WatchdogSec={watchdog}/' /etc/systemd/system/{NOTIFIER}
+        systemctl daemon-reload; systemctl restart {NOTIFIER}
+    """)
+    server.host.wait_for("ic doctor | grep 'sent through webhook'")
+    notifier = server.host.pid_of(NOTIFIER)
+
+    server.shell(f"kill -STOP {notifier}")
+    server.kill_service()
+
+    server.host.wait_for(
+        "! report=$(ic doctor) && echo $report | grep 'notifier is not responding'"
+    )
+    server.wait_for_page("web", is_incident=True)
+    server.shell(f"! kill -0 {notifier} 2>&1")
+
+
+def test_systemd_replaces_a_notifier_that_is_suspended_with_the_engine(server: Server) -> None:
+    server.start()
+    engine, notifier = server.host.pid_of(UNIT), server.host.pid_of(NOTIFIER)
+    # A notifier that works has fed the watchdog for longer than its timeout.
+    server.host.wait_for(f"test $(ps -o etimes= -p {notifier}) -gt 70")
+
+    server.shell(f"kill -STOP {engine} {notifier}")
+    server.kill_service()
+
+    server.host.wait_for(f"! kill -0 {notifier}")
+    server.wait_for_page("web is failing", NO_ENGINE)
+    server.shell(f"kill -CONT {engine}")
+
+
+def test_a_ledger_that_is_fetched_again_pages_only_for_the_open_incident(server: Server) -> None:
+    server.start()
+    server.kill_service()
+    server.wait_for_page("web", is_incident=True)
+    (resolved,) = server.pages[-1:]
+    server.shell("systemctl start web")
+    ending = resolved["message"], "over"
+    wait_until(
+        lambda: ending in [(it["message"], it["stage"]) for it in server.notifications], WITHIN_S
+    )
+    server.stop_units()
+    before = len(server.notifications)
+
+    server.overwrite("engine/ledger.sqlite")
+    server.shell(f"systemctl start {UNIT}")
+    server.wait_for_page("the engine's ledger was damaged")
+    server.host.wait_until_healthy()
+    server.wait_until_monitored()
+    server.kill_service()
+
+    def incidents() -> list[object]:
+        later = (it["incidents"] for it in server.notifications[before:])
+        return [keys for keys in later if "#" in str(keys)]
+
+    wait_until(incidents, WITHIN_S)
+    assert resolved["incidents"] not in incidents()
+    about_web = (it for it in server.notifications[before:] if it["message"] == resolved["message"])
+    assert "over" not in [it["stage"] for it in about_web]
 
 
 def test_an_engine_that_never_gets_through_its_start_is_paged_but_a_restart_is_not(

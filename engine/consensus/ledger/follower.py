@@ -40,6 +40,8 @@ ALARM_AFTER_TURNS = 60
 
 It is counted in loop iterations of ``POLL_INTERVAL_S``, so that a process that was paused does not page.
 """
+PAUSE_NS, BACKLOG_NS = 30 * 10**9, 5 * 10**9
+"""After a pause without messages, the next ones may be old: the bus has queued them with their statuses."""
 _NOTICE, _FIX = "ledger: ", ". Fix: "
 _TIMESTAMP_BYTES = 8
 """Size of the prefix of each Status on the bus: the sender's timestamp."""
@@ -211,6 +213,8 @@ class LedgerFollower:
         self._failing_turns = 0
         self._stalled_turns = 0
         self._gap = self._find_gap()
+        self._lags = True
+        self._message_ns, self._backlog_until_ns = clock.monotonic_ns(), 0
         self.is_complete = False
         """Whether the ledger has caught up with the agents. A start, a failed write or a fault resets it."""
         self.received_ms = 0
@@ -220,6 +224,19 @@ class LedgerFollower:
     def sealed(self) -> bool:
         """Whether a quorum has confirmed that the ledger ends at this follower's last entry."""
         return self._sealed == self._core.head[0]
+
+    @property
+    def is_catching_up(self) -> bool:
+        """Whether the delivered entries may describe the past, as they do from the start until a quorum confirms them."""
+        return self._lags or self._clock.monotonic_ns() < self._backlog_until_ns
+
+    def _update_lag(self) -> None:
+        # A new epoch discards the statuses, so "not behind" does not end a lag.
+        self._lags = not self._core.is_current if self._lags else self._core.is_behind
+        now_ns = self._clock.monotonic_ns()
+        if now_ns - self._message_ns > PAUSE_NS:
+            self._backlog_until_ns = now_ns + BACKLOG_NS
+        self._message_ns = now_ns
 
     @property
     def fault(self) -> LedgerFault | None:
@@ -334,6 +351,7 @@ class LedgerFollower:
             self._unsaved_bytes += _size_of(entry)
             self._undelivered.append(receipt)
             self._stalled_turns = 0
+        self._update_lag()
         if not self._write_error:
             self._save()
         # Deliver from a queue, so that an exception for one entry does not skip the entries after
@@ -391,6 +409,7 @@ class LedgerFollower:
             return
         if isinstance(packet, Vote):
             self._core.hear(AgentId(AuthorId(subject.split(".")[1])), packet.frame)
+            self._update_lag()
             self._keep_seal()
 
     def _keep_seal(self) -> None:

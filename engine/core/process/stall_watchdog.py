@@ -2,9 +2,12 @@
 
 import asyncio
 import faulthandler
+import os
+import socket
 from contextlib import suppress
 
 STALL_TIMEOUT_S = 300.0
+WATCHDOG_INTERVAL_S = 10.0
 
 
 async def exit_if_stalled(*, spares_start: bool = False) -> None:
@@ -21,3 +24,16 @@ async def exit_if_stalled(*, spares_start: bool = False) -> None:
             await asyncio.sleep(STALL_TIMEOUT_S / 10)
     finally:
         faulthandler.cancel_dump_traceback_later()
+
+
+async def feed_systemd_watchdog() -> None:
+    """Send keep-alives until cancelled, if this process's unit has ``WatchdogSec=`` (sd_notify(3))."""
+    address = os.environ.get("NOTIFY_SOCKET", "")
+    if not address or os.environ.get("WATCHDOG_PID") != str(os.getpid()):
+        return
+    address = f"\0{address[1:]}" if address.startswith("@") else address
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+        while True:
+            with suppress(OSError):
+                sender.sendto(b"WATCHDOG=1", socket.MSG_DONTWAIT, address)
+            await asyncio.sleep(WATCHDOG_INTERVAL_S)

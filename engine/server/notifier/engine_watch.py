@@ -50,6 +50,7 @@ class EngineWatch:
         self._pids: dict[str, int] = {}
         """The last process of each service that was seen running."""
         self._heard_ms: int | None = None
+        self._is_catching_up = False
         self._actuator_ms = self._now_ms()
         """When the actuator last responded or was not needed."""
         self._tested_ms = self._now_ms() - RESOURCE_TEST_INTERVAL_MS
@@ -62,7 +63,7 @@ class EngineWatch:
 
     def hear(self, report: EngineStatusReport) -> None:
         """Take the engine's view of the services."""
-        self._heard_ms = self._now_ms()
+        self._heard_ms, self._is_catching_up = self._now_ms(), report.is_catching_up
         self._services = {it.name: it for it in report.services}
 
     async def run(self) -> None:
@@ -76,12 +77,15 @@ class EngineWatch:
         now_ms = self._now_ms()
         is_silent = self._heard_ms is None or now_ms - self._heard_ms >= ENGINE_SILENCE_MS
         unread = {it.name for it in self._services.values() if it.is_unread}
-        status = await self._ask_actuator() if is_silent or unread else None
+        status = await self._ask_actuator() if is_silent or unread or self._is_catching_up else None
         if status is not None or not unread:
             self._actuator_ms = now_ms
         if is_silent:
             read = self._take_status(status)
             unread = self._services.keys() - read
+        elif self._is_catching_up and status is not None:
+            # The engine does not know the services that joined the fleet later.
+            self._services = _watched(status) | self._services
         if now_ms - self._tested_ms >= RESOURCE_TEST_INTERVAL_MS:
             self._tested_ms = now_ms
             self._shortage = (
@@ -131,16 +135,24 @@ class EngineWatch:
 
     def _take_status(self, status: ReportedFleetStatus | None) -> set[str]:
         """Update the services from the actuator's status, and return the names that it has."""
-        for found in status.services if status is not None else ():
-            if found.name not in self._services and self._heard_ms is not None:
-                continue  # The engine has left it out, as it does with a muted service.
-            is_expected = found.life is not None and found.life.state in EXPECTED_DOWN_STATES
-            problem = "" if found.alive or is_expected else _exit_problem(found.exit)
-            self._services[found.name] = WatchedService(found.name, found.process, problem)
-        return {it.name for it in status.services} if status is not None else set()
+        read = _watched(status) if status is not None else {}
+        for name, service in read.items():
+            # The engine leaves out a muted service.
+            if name in self._services or self._heard_ms is None:
+                self._services[name] = service
+        return set(read)
 
     def _now_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000
+
+
+def _watched(status: ReportedFleetStatus) -> dict[str, WatchedService]:
+    services: dict[str, WatchedService] = {}
+    for found in status.services:
+        is_expected = found.life is not None and found.life.state in EXPECTED_DOWN_STATES
+        problem = "" if found.alive or is_expected else _exit_problem(found.exit)
+        services[found.name] = WatchedService(found.name, found.process, problem)
+    return services
 
 
 def _exit_problem(how: str) -> str:

@@ -306,6 +306,7 @@ class Notifier:
 
         The reply holds warnings for the UI, and people's responses to submit to the ledger.
         """
+        situation = situation.without_history(self._situation)
         self._situation, self._heard_ms = situation, self._monotonic_ms()
         self._has_report.set()
         if self._watch is not None:
@@ -404,7 +405,8 @@ class Notifier:
                 self.pages.answer(answer)
         for name, rows in wanted.items():
             if name in self._told_once:
-                self._journal.let_go(name, but={it.name for it, _ in rows})
+                if not self._situation.is_assumed:
+                    self._journal.let_go(name, but={it.name for it, _ in rows})
                 letters = [
                     DesiredNotification(it, how)
                     for it, how in rows

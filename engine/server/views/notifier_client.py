@@ -41,6 +41,9 @@ HEARTBEAT_INTERVAL_MS = 2_000
 TIMEOUT_S = 5.0
 NOTIFIER_SILENT_MS = 10_000
 """Time without a reply from the notifier after which the UI shows a warning."""
+NOTIFIER_SILENT = "the notifier is not responding, so no notifications are sent"
+MAX_TIMEOUTS = 8
+"""The notifier is killed after this many in a row. One without a socket is spared, because it still pages."""
 
 SubmissionRelay = Callable[[Submission, bytes], str]
 
@@ -82,6 +85,7 @@ class NotifierClient:
         self._word = NotifierReply()
         self._told: EngineStatusReport | None = None
         self._heard_ms = clock.monotonic_ns() // 1_000_000
+        self._timeouts = 0
         self._lonely = ""
         self._own_host = OwnHostIncidents()
 
@@ -91,12 +95,7 @@ class NotifierClient:
         if self._caller is None:
             return (self._lonely,) if self._lonely else ()
         if self._clock.monotonic_ns() // 1_000_000 - self._heard_ms > NOTIFIER_SILENT_MS:
-            return (
-                (
-                    f"the notifier is not responding, so no notifications are sent; run {COMMAND} "
-                    "doctor"
-                ),
-            )
+            return (f"{NOTIFIER_SILENT}; run {COMMAND} doctor",)
         return self._word.notices
 
     @property
@@ -124,9 +123,13 @@ class NotifierClient:
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 self._word = await self._caller.tell(situation)
-        except (OSError, TimeoutError):
+        except OSError as error:
             self._told = None
+            self._timeouts = self._timeouts + 1 if isinstance(error, TimeoutError) else 0
+            if self._timeouts >= MAX_TIMEOUTS:
+                self._caller.kill_notifier()
             return  # The notifier is restarting. The UI warns if that takes too long.
+        self._timeouts = 0
         self._told, self._heard_ms = situation, self._clock.monotonic_ns() // 1_000_000
         for signed in self._word.submissions:
             self._pass_on(signed)

@@ -15,7 +15,7 @@ from engine.core.process import exit_record
 from engine.core.process.exit_record import KILLED, read_exits, record_exit, recording_exit
 from engine.core.types import ServiceName
 from engine.notify.engine_status import NotificationStage, WatchedService
-from engine.notify.self_monitoring import NO_ENGINE, NO_QUORUM, NO_STATUS
+from engine.notify.self_monitoring import NO_ENGINE, NO_ENTRIES, NO_QUORUM, NO_STATUS
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.server.notifier import engine_watch
 from engine.server.notifier.engine_watch import NO_ACTUATOR, NO_PIDS, EngineWatch
@@ -208,3 +208,36 @@ def test_a_requested_stop_of_the_engine_ends_only_a_notifier_that_ran_before(
         asyncio.run(watch.poll())
 
     assert (earlier.is_engine_stopped, later.is_engine_stopped) == (True, False)
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+async def test_history_is_not_notified_and_what_is_still_open_pages_once(
+    tmp_path: Path, is_restarted: bool
+) -> None:
+    known, new = trouble(8, "search"), trouble(9, "cart")
+    async with notifier_harness(tmp_path, "webhook = true", 'page = "webhook"') as harness:
+        await harness.play(2, known)
+        if is_restarted:
+            Watched(harness)
+        for number in range(1, 6):
+            await harness.play(1, trouble(number), is_catching_up=True)
+            await harness.play(1, is_catching_up=True)
+        await harness.play(60, known, new)
+
+        events = harness.office.webhook.events.values()
+        assert [(it["type"], it["data"]["incidents"]) for it in events] == [
+            ("incident.opened", [known.key]),
+            ("incident.opened", [new.key]),
+        ]
+
+
+async def test_a_catch_up_that_never_ends_pages_with_services_that_the_engine_does_not_know(
+    watched: Watched,
+) -> None:
+    status = ReportedFleetStatus((ServiceStatus(ServiceName("db"), False, None, "signal 9"),))
+    web = WatchedService("web", problem="hangs")
+
+    async with serve_status_socket(watched.paths.status_socket, lambda: status):
+        (page,) = await watched.play(90, is_catching_up=True, services=(web,))
+
+    assert f"db, web are failing, and {NO_ENTRIES}" in page

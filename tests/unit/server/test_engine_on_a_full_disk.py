@@ -53,6 +53,7 @@ async def test_the_notifier_learns_of_an_incident_that_the_engine_cannot_store(
         assert not running.done(), running.result()
         assert [it.key for it in sent[-1].troubles] == [CHECKOUT]
         assert sent[-1].entries_missing
+        assert sent[-1].is_catching_up  # No agent has confirmed where the ledger ends.
         await until(lambda: not sent[-1].ledger)
         assert list(read_database(paths.engine_ledger).entries) == entries
     finally:

@@ -1,10 +1,18 @@
 """If no notification target is configured, the UI shows that while an incident needs one."""
 
 import asyncio
+import signal
+import subprocess
+import sys
 from pathlib import Path
 
+import pytest
+
+from engine.cli import doctor_instance
+from engine.cli.finding import DoctorStatus
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import try_lock
 from engine.notify.engine_socket import serve_engine
 from engine.notify.engine_status import (
     CurrentUserImpact,
@@ -12,7 +20,8 @@ from engine.notify.engine_status import (
     EscalationAlarm,
     NotifierReply,
 )
-from engine.server.views.notifier_client import NotifierClient
+from engine.server.views import notifier_client
+from engine.server.views.notifier_client import MAX_TIMEOUTS, NotifierClient
 
 HANGS = EscalationAlarm(
     "vm/prices#3 asks 1", "asks", "approval required", "vm/prices#3", service="prices"
@@ -64,3 +73,48 @@ async def test_user_impact_is_sent_with_other_updates_and_not_continuously(tmp_p
         vars(informer)["_caller"].close()
 
     assert [it.users.failing for it in heard] == [0, 2_000]
+
+
+SUSPENDED_LISTENER = """
+import os, signal, socket
+listener = socket.socket(socket.AF_UNIX)
+listener.bind("listener"); listener.listen(100)
+print(flush=True)
+os.kill(os.getpid(), signal.SIGSTOP)
+"""
+
+
+async def test_a_suspended_notifier_fails_doctor_and_is_killed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(notifier_client, "TIMEOUT_S", 0.2)
+    monkeypatch.setattr(notifier_client, "NOTIFIER_SILENT_MS", 0)
+    paths = DataPaths(tmp_path)
+    paths.make_private(paths.teller)
+    paths.teller_socket.parent.mkdir(exist_ok=True)
+    paths.tell.write_text('[tell]\nwebhook = "https://hooks.example.test/"\n')
+    paths.policy.write_text("")
+    assert try_lock(paths.teller)
+    client = NotifierClient(paths, Nobody(), None, SystemClock(), lambda *_: "", has_teller=True)
+    calm = EngineStatusReport(1, "shop", "00", 0)
+    argv = [sys.executable, "-c", SUSPENDED_LISTENER]
+
+    with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE) as notifier:  # noqa: ASYNC220
+        try:
+            notifier.stdout.readline()
+            for _ in range(2 * MAX_TIMEOUTS):  # A missing socket is no reason to kill.
+                await client.tell(calm)
+            (tmp_path / "listener").rename(paths.teller_socket)
+            for _ in range(MAX_TIMEOUTS - 1):
+                await client.tell(calm)
+            assert notifier.poll() is None
+            finding = doctor_instance._check_notifications(paths, client.notices)
+            assert (finding.status, "not responding" in finding.detail) == (
+                DoctorStatus.MISSING,
+                True,
+            )
+
+            await client.tell(calm)
+            assert notifier.wait(30) == -signal.SIGKILL
+        finally:
+            notifier.kill()

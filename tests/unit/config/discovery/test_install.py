@@ -74,6 +74,7 @@ def test_an_upgrade_gives_the_notifier_a_unit_with_the_engines_variables(
     assert "OOMScoreAdjust" not in notifier
     assert f"/code/main.py serve notifier --data-dir {paths.root}\n" in notifier
     assert "Environment=PATH=/opt\n" in notifier
+    assert "WatchdogSec=60\n" in notifier
     assert "MemoryMax" not in notifier
     (copy,) = Path(f"{units.notifier}.d").iterdir()
     assert copy.read_text() == "[Service]\nEnvironment=NTFY_TOKEN=tk_1\n"

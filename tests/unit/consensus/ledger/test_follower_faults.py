@@ -257,3 +257,21 @@ def test_only_the_writer_may_open_a_ledger_with_a_gap(log: Chronicle, tmp_path: 
         open_ledger(path)
 
     assert stored_head(path) == len(log.entries) - 11
+
+
+async def test_a_follower_catches_up_until_its_last_entry_and_again_after_a_pause(
+    log: Chronicle, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running(log, tmp_path / "ledger.sqlite") as it:
+        it.is_serving = False
+        for entry in log.entries[:-1]:
+            await it.announce([entry])
+            await until(lambda entry=entry: entry in it.delivered)
+            assert it.follower.is_catching_up
+
+        it.is_serving = True
+        await until(lambda: not it.follower.is_catching_up)
+        assert it.delivered == log.entries
+
+        monkeypatch.setattr("engine.consensus.ledger.follower.PAUSE_NS", 0)
+        await until(lambda: it.follower.is_catching_up)

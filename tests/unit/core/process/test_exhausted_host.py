@@ -1,6 +1,8 @@
 """What a process can still do when the host has no free threads or disk space."""
 
 import asyncio
+import os
+import socket
 import subprocess
 import sys
 import threading
@@ -11,6 +13,7 @@ import pytest
 from engine.core.clock import SystemClock
 from engine.core.io.append_file import AppendFile
 from engine.core.io.reserved_space import reserve_space
+from engine.core.process import stall_watchdog
 from engine.core.process.daemon_thread import run_in_daemon_thread, start_thread_pool
 from engine.core.process.fork_server import CODE_ROOT
 from engine.core.process.supervisor import Child, Supervisor, end
@@ -90,3 +93,18 @@ def test_a_component_that_hangs_exits_but_not_during_a_slow_start() -> None:
 
     assert (done.returncode, done.stdout) == (1, "replayed\n")
     assert "in hang" in done.stderr
+
+
+async def test_systemds_watchdog_gets_keep_alives(monkeypatch: pytest.MonkeyPatch) -> None:
+    name = f"watchdog-test-{os.getpid()}"
+    monkeypatch.setenv("NOTIFY_SOCKET", f"@{name}")
+    monkeypatch.setenv("WATCHDOG_PID", str(os.getpid()))
+    monkeypatch.setattr(stall_watchdog, "WATCHDOG_INTERVAL_S", 0.01)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as systemd:
+        systemd.bind(f"\0{name}")
+        feeding = asyncio.create_task(stall_watchdog.feed_systemd_watchdog())
+
+        for _ in range(2):
+            assert await asyncio.get_running_loop().sock_recv(systemd, 64) == b"WATCHDOG=1"
+        feeding.cancel()
+        await asyncio.wait([feeding])
