@@ -96,7 +96,7 @@ def uninstall_engine(config: Path) -> int:
         print(f"not removed (settings, ledger, keys and tokens): {', '.join(left)}")
         print(_how_to_remove(config, left))
     if copies := list(leftovers.secret_copies(config, paths)):
-        print("these contain unencrypted secrets:")
+        print("these can contain unencrypted secrets:")
         for place, content in copies:
             print(f"  {place}: {content}")
     if os.access(paths.credentials, os.R_OK) and any(paths.credentials.iterdir()):

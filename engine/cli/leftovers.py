@@ -7,10 +7,13 @@ from pathlib import Path
 import platformdirs
 
 from engine.assistant.ask.tool_result_cache import result_cache_path
+from engine.cli.installed_units import ACTUATOR_SUFFIX, NOTIFIER_SUFFIX
+from engine.cli.unit_paths import SYSTEM, engine_unit_path, user_unit_dir
 from engine.config.loader import read_settings
 from engine.consensus.cluster import genesis
 from engine.consensus.cluster.bootstrap import trust_directory
 from engine.core.codec import Malformed
+from engine.core.io.shared_files import ISOLATION_DIR
 from engine.core.paths import DataPaths
 from engine.incidents.postmortem.index import index_of
 from engine.incidents.runbooks.instance_search import runbook_directory
@@ -36,8 +39,13 @@ def secret_copies(config: Path, paths: DataPaths) -> Iterator[tuple[Path, str]]:
         paths.saved_states: "copies of your services' configuration and variables, with their passwords",
         paths.actuator / "replaced": "the files that fixes replaced, with their passwords and keys",
         paths.credentials: "the passwords of the monitoring accounts",
+        config: "the settings, with any webhook URL or password that you wrote there",
         paths.settings: "a copy of the settings",
+        paths.policy: "a copy of the policy, with any webhook URL in [handover]",
+        paths.root / ISOLATION_DIR: "copies of the tokens and TLS keys that the agents use",
+        paths.teller_orders: "the notifier's settings, with any webhook URL",
     }
+    places |= dict.fromkeys(_drop_ins(config), "your systemd drop-in, with any tokens that it sets")
     with suppress(Malformed):
         if (notify := read_settings(config)[0].tell) is not None:
             folder = Secrets(notify.secrets).folder
@@ -58,6 +66,13 @@ def shared_directories() -> list[Path]:
         platformdirs.user_cache_path("incident-commander"),
     )
     return [it for it in found if it.exists()]
+
+
+def _drop_ins(config: Path) -> Iterator[Path]:
+    for directory in (SYSTEM, user_unit_dir()):
+        stem = engine_unit_path(config, directory).stem
+        for suffix in (".service", ACTUATOR_SUFFIX, NOTIFIER_SUFFIX):
+            yield from sorted((directory / f"{stem}{suffix}.d").glob("*.conf"))
 
 
 def _databases(paths: DataPaths) -> Iterator[Path]:

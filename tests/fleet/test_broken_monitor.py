@@ -202,7 +202,10 @@ def test_systemd_replaces_a_notifier_that_is_suspended_with_the_engine(server: S
     server.start()
     engine, notifier = server.host.pid_of(UNIT), server.host.pid_of(NOTIFIER)
     # A notifier that works has fed the watchdog for longer than its timeout.
-    server.host.wait_for(f"test $(ps -o etimes= -p {notifier}) -gt 70")
+    show = f"systemctl show --value {NOTIFIER} -p"
+    fed_us = f"$({show} WatchdogTimestampMonotonic) - $({show} ExecMainStartTimestampMonotonic)"
+    server.host.wait_for(f"test $(( {fed_us} )) -gt 65000000")
+    assert server.host.pid_of(NOTIFIER) == notifier
 
     server.shell(f"kill -STOP {engine} {notifier}")
     server.kill_service()
