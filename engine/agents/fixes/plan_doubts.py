@@ -8,6 +8,7 @@ from engine.agents.changes.container_starts import awaits_route
 from engine.agents.fixes import planning as guarded
 from engine.agents.fixes.exhaustion import HEAP, exhausted_resource, is_kept_busy
 from engine.agents.fixes.harm import possible_harm
+from engine.agents.fixes.processes import DIRECT_SIGNAL_KINDS
 from engine.agents.fixes.remedy import IncidentView
 from engine.checks.sites.walk_causes import WALK_CAUSES
 from engine.consensus.cluster.action_guards import stops_process
@@ -121,6 +122,10 @@ def _running_doubt(
     if _is_blamed_by_elimination(suspected, window, now_ms):
         why = "nothing shows that the failed requests reached it"
         step = "check the proxy's error log for the backend that fails"
+        return RestartDoubt(BLAMED_BY_ELIMINATION, why, step)
+    if _is_blamed_only_by_callers(suspected, window, now_ms):
+        why = "it passes its health check, and only its callers see a fault"
+        step = f"check the callers' timeouts and their network path to {service}"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, step)
     return None
 
@@ -289,7 +294,29 @@ def _is_blamed_by_elimination(suspected: Hypothesis, window: SlidingWindow, now_
     return not (
         any(not it.is_guess for it in named)
         or any(it.service == service and (it.kind in _OWN_SIGNALS or it.caller) for it in signals)
-        or any(it.is_site_outage and it.service == service for it in window.checks.critical(now_ms))
+        or _shows_own_fault(service, window, now_ms)
+    )
+
+
+def _is_blamed_only_by_callers(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether a lossy link or a caller's short timeout explains all the evidence as well."""
+    service = suspected.service
+    signals = [it.signal for it in suspected.evidence if it.weight_permille > 0]
+    direct = [it for it in signals if it.service == service and it.kind in DIRECT_SIGNAL_KINDS]
+    return (
+        # The demo shop measures both ends of each link, and so tells the two apart.
+        not window.cadence.calls_ms
+        and bool(direct)
+        and all(window.manifest.spec(it.caller) is not None for it in direct)
+        and window.answers(service, now_ms - SETTLE_MS, now_ms)[-1:] == [HealthCheckResult.WELL]
+        and all(it.service != service for it in window.checks.failed_requests(now_ms))
+        and not _shows_own_fault(service, window, now_ms)
+    )
+
+
+def _shows_own_fault(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
+    return bool(
+        any(it.is_site_outage and it.service == service for it in window.checks.critical(now_ms))
         or window.bad_answers(service, 0, now_ms)
         or window.keeps_waiting(service, now_ms)
         or find_cause_line(window, service, now_ms)

@@ -21,6 +21,7 @@ from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
     Hypothesis,
+    HypothesisEvidence,
     Policy,
     RemediationPlan,
     RestartService,
@@ -247,6 +248,20 @@ def test_a_caller_that_dies_during_the_restart_of_its_dependency_is_restarted_to
     assert [it.service for it in site.actions][:2] == [WEB, PROXY]
 
 
+def test_a_callers_failure_that_outlasts_the_cause_gets_its_own_incident():
+    site = Site()
+    site.kill(DB)
+    site.run(5)
+    site.failing_per_s = 5
+    site.find(ERRORS, WEB, value=500, limit=9)
+    run_until(site, IncidentStatus.CERTIFIED, 60)
+    assert len(site.incidents) == 1
+    execute_restart(site, DB)
+    site.run(40, step_s=2)
+    assert [it.status.is_closed for it in site.incidents] == [True, False]
+    assert site.cause.service == WEB
+
+
 @pytest.mark.parametrize(("lead_s", "is_suspect"), [(30, True), (65, False)])
 def test_a_caller_that_died_long_before_an_outage_is_no_suspect_in_it(lead_s, is_suspect):
     site = Site()
@@ -424,3 +439,26 @@ def test_a_fix_after_which_all_requests_keep_failing_is_escalated() -> None:
     restart_and_heal(site).failing_per_s = 10
     run_until(site, IncidentStatus.HANDED_OVER, 180)
     assert effect(site) is FixEffect.NO_RECOVERY
+
+
+@pytest.mark.parametrize(
+    ("callers", "answer", "needs_approval"),
+    [
+        ((PROXY,), HealthCheckResult.WELL, True),
+        ((PROXY, ""), HealthCheckResult.WELL, False),
+        ((PROXY,), HealthCheckResult.SILENT, False),
+    ],
+    ids=["only the caller", "its own errors too", "a failed health check"],
+)
+def test_a_healthy_service_that_only_its_callers_blame_needs_approval(
+    callers, answer, needs_approval
+):
+    site = Site()
+    window = site.windows[0]
+    window.add(HealthObservation(site.now_ms, WEB, answer))
+    signals = (SignalId(WEB, SignalKind.ERRORS, it) for it in callers)
+    evidence = tuple(HypothesisEvidence(it, 4_000, "") for it in signals)
+    doubt = restart_doubt(Hypothesis(WEB, FaultKind.ERRORS, 900, evidence), window, site.now_ms)
+    assert (doubt and (doubt.reason, doubt.is_futile)) == (
+        ("blamed-by-elimination", False) if needs_approval else None
+    )
