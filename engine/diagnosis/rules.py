@@ -245,6 +245,15 @@ def _is_beside_walk(subject: Candidate, walked: Candidate, evidence: Evidence) -
     return not (evidence.outage.has_onset or _concerns(subject, walked))
 
 
+def _has_skipped_site(subject: Candidate, _other: Candidate, evidence: Evidence) -> bool:
+    """Check for a cause that was reproduced in a round of walks which did not reach the incident's sites."""
+    finding = _finding(subject)
+    if not finding.check.is_reproduced or finding.cause_sites:
+        return False
+    walked = {it.site for it in evidence.findings if it.is_site_outage and it.is_walked}
+    return bool(walked and evidence.outage.sites) and walked.isdisjoint(evidence.outage.sites)
+
+
 def _concerns(subject: Candidate, walked: Candidate) -> bool:
     return walked.service in (subject.service, *_finding(subject).affected)
 
@@ -303,6 +312,8 @@ RULES = (
          "an unrelated process that is down explains the incident as well"),
     Rule("beside-walk", FINDING + WARNING, WEAKER, WALK, _is_beside_walk,
          "its age is unknown, and the walk has ended at another service"),
+    Rule("skipped-site", FINDING, WEAKER, (), _has_skipped_site,
+         "only the walks of other sites have reproduced it"),
     Rule("other-problem", OVERLOAD, WEAKER, FINDING, _is_other_problem,
          "a check has found a more specific problem", counts_ruled_out=True),
     Rule("blamed-change", OVERLOAD, WEAKER, CHANGE, _is_cause,

@@ -97,6 +97,17 @@ LOGS_FULL_DISK = {WEB: ServiceEvidence(logged_cause="disk-full")}
 SLOW = suspect(WEB, FaultKind.SLOW)
 THROWS = suspect(WEB, FaultKind.ERRORS, line="ModuleNotFoundError: No module named <str>")
 
+
+def denied_path_in(incident_site, **more):
+    """Return the evidence after a round of walks that has reached only a.test."""
+    return evidence(
+        finding("walk.permission", PROXY, **more),
+        finding("site.down", WEB, site="a.test", is_walked=True),
+        finding("site.down", DB, site="b.test"),
+        outage=Outage(frozenset({PROXY}), ONSET, sites=frozenset({incident_site})),
+    )
+
+
 # For each rule: evidence to which it applies, and the cause of the candidate that it affects.
 CASES = {
     "follows-process": (
@@ -116,6 +127,7 @@ CASES = {
         evidence(LOCK, walked("walk.logged_error", WEB, is_confirmed=False), outage=UNTIMED),
         "database.blocked",
     ),
+    "skipped-site": (denied_path_in("b.test"), "walk.permission"),
     "weaker-finding": (evidence(OVERLOAD, LOCK), "host.overloaded"),
     "weaker-than-warning": (
         evidence(OVERLOAD, FULL_WARNING, services=LOGS_FULL_DISK),
@@ -173,6 +185,11 @@ def test_each_rule_decides_a_case_and_is_documented(rule):
         (it.rule, it.candidate.cause) for it in (*decision.ruled_out, *decision.doubts)
     ]
     assert f"`{rule.id}`" in (Path(__file__).parents[3] / "docs/design/diagnosis.md").read_text()
+
+
+def test_a_reproduced_cause_is_confirmed_only_for_a_site_that_was_walked():
+    assert decide(denied_path_in("a.test")).confirmed.cause == "walk.permission"
+    assert decide(denied_path_in("b.test")).confirmed is None
 
 
 def test_a_single_finding_is_confirmed_and_leads_the_hypotheses():
