@@ -4,6 +4,7 @@ The intent is written before the action runs and the outcome after it. SQLite ru
 synchronous=FULL, so a write survives a SIGKILL once the call has returned.
 """
 
+import os
 import sqlite3
 from collections import deque
 from contextlib import suppress
@@ -17,6 +18,7 @@ import structlog
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import ActionKey, ExecutorReport
+from engine.core.io.shared_files import read_regular_file
 from engine.core.io.sqlite_files import check_integrity, disk_error_message, is_disk_error
 from engine.core.types import InstanceId, OutcomeKind
 from engine.remediation.actuator.authorization import ActionRequest, ExecutionConditions, steps_of
@@ -28,6 +30,8 @@ MAX_COUNTER = (1 << 63) - 1
 """The largest integer that SQLite can store."""
 MAX_UNSAVED_FREEZES = 64
 """Freezes that are remembered as applied while the journal cannot be written."""
+SPARE_BYTES = 8_192
+"""The size of the file that takes a freeze on a full disk. It is overwritten, and so needs no new space."""
 
 log = structlog.get_logger()
 
@@ -105,6 +109,8 @@ class ActionJournal:
             ) from None
         self._unsaved: FreezeState | None = None
         self._unsaved_words: deque[bytes] = deque(maxlen=MAX_UNSAVED_FREEZES)
+        self._spare = path.with_suffix(".freeze")
+        self._load_spare()
 
     def close(self) -> None:
         """Close the file."""
@@ -239,7 +245,7 @@ class ActionJournal:
         The command is identified by its hash. A new command always takes effect. Return False and
         change nothing if the same command was applied before and an unfreeze followed. The ledger
         keeps every freeze, so this prevents replays. A freeze also takes effect if the disk fails.
-        It is then kept in memory until it can be stored.
+        It is then kept in memory and in a spare file until it can be stored.
         """
         if not self.frozen and self._one("SELECT 1 FROM freezes WHERE word=?", word):
             return False
@@ -252,7 +258,31 @@ class ActionJournal:
             self._save_freeze()
         except sqlite3.OperationalError as error:
             log.error("freeze_not_stored", why=str(error))
+            spare = msgspec.json.encode((self._unsaved, word))
+            if len(spare) > SPARE_BYTES:
+                spare = msgspec.json.encode((self._unsaved._replace(signed=b""), word))
+            self._write_spare(spare)
         return True
+
+    def _load_spare(self) -> None:
+        """Take over a freeze that only the spare file has, or else reserve that file's space."""
+        try:
+            spare = read_regular_file(self._spare, SPARE_BYTES)
+            state, word = msgspec.json.decode(spare, type=tuple[FreezeState, bytes])
+        except (OSError, msgspec.DecodeError):
+            if not self._spare.exists() or self._spare.lstat().st_size < SPARE_BYTES:
+                self._write_spare(b"")
+            return
+        # An unfreeze always raises the counter, so it outdates the file.
+        stored = self.freeze_state
+        if (state.counter, True) > (stored.counter, stored.frozen):
+            self._unsaved = state
+            self._unsaved_words.append(word)
+
+    def _write_spare(self, content: bytes) -> None:
+        flags = os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_DSYNC
+        with suppress(OSError), os.fdopen(os.open(self._spare, flags, 0o600), "wb") as file:
+            file.write(content.ljust(SPARE_BYTES))
 
     def _save_freeze(self) -> None:
         if self._unsaved is None:

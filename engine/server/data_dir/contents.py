@@ -77,6 +77,7 @@ KINDS = (
     DataFileKind("agents/*/key", "an agent's private key", KIB, "written once"),
     _log("agents/*.err", "an agent's log"),
     DataFileKind("actuator/journal.sqlite", "actions", 128 * MIB, "the actuator: its newest 10,000"),
+    DataFileKind("actuator/journal.freeze", "space for a freeze on a full disk", 8 * KIB, "overwritten"),
     DataFileKind("actuator/hands.sqlite", "services' runs", 64 * MIB, "the actuator: 10,000 actions"),
     DataFileKind("actuator/compose/**", "the images kept for Compose", MIB, "one file per service"),
     DataFileKind("actuator/alone.json", "a node's actions while disconnected", MIB, "its newest 1,000 actions"),

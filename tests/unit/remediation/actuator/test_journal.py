@@ -97,3 +97,22 @@ def test_file_that_is_no_journal_is_named(tmp_path: Path) -> None:
 
     with pytest.raises(Malformed, match=r"journal\.sqlite: invalid journal.*Restore it"):
         ActionJournal(path)
+
+
+def test_a_freeze_that_the_journal_cannot_store_survives_a_restart(tmp_path: Path) -> None:
+    path, spare = tmp_path / "journal.sqlite", tmp_path / "journal.freeze"
+    journal = ActionJournal(path)
+    reserved = spare.stat().st_ino, spare.stat().st_size
+    vars(journal)["_db"].execute("PRAGMA query_only = ON")
+    assert journal.freeze(10, b"first", b"signed")
+    journal.close()
+    assert (spare.stat().st_ino, spare.stat().st_size) == reserved, "it needs no new space"
+
+    journal = ActionJournal(path)
+    assert journal.freeze_state == (True, 10, b"signed")
+    assert journal.thaw(11)
+    journal.close()
+
+    journal = ActionJournal(path)
+    assert not journal.frozen
+    assert not journal.freeze(10, b"first"), "a replay has no effect"
