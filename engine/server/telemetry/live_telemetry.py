@@ -28,7 +28,7 @@ from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.remediation.resources.bindings import on_aws, on_this_machine
 from engine.server.delivery.change_socket import follow_changes, records_changes
-from engine.server.delivery.check_socket import follow_checks, has_checks
+from engine.server.delivery.check_socket import follow_checks, has_checks, has_machine_checks
 from engine.server.telemetry.ingest_token import ingest_token
 from engine.server.telemetry.log_sources import LogSources
 from engine.telemetry.adapters.api_request import ApiHandler
@@ -73,6 +73,8 @@ BURST_S = 5
 IDLE_SAMPLE_EVERY_MS = 7_500
 """Interval between samples of the services' processes while idle. A sample is valid for 11 s."""
 NO_SUCH_METRIC = "no gauge with this name has been received; check metric in [[limit]]"
+FIRST_MAP_WAIT_S = 30.0
+"""The map takes a few seconds. If none arrives, the probe follows redirects without it."""
 BIND_RETRY_S = 5.0
 """Delay before retrying a port that another process is using."""
 
@@ -278,8 +280,16 @@ class LiveTelemetrySources:
             place = RotationSlot(self._place, self._agents)
             in_turn = CheckRunner(questions, place, self._clock, self._in_question, self._suspected)
             in_turn.served = self._served.at
-            in_turn.sites = lambda: [it for own in self._sites.values() for it in own]
+            in_turn.sites = partial(self._known_sites, self._clock.monotonic_ns())
             tasks.create_task(in_turn.run())
+
+    def _known_sites(self, started_ns: int) -> "list[Site] | None":
+        """Return the sites on the maps, or None while the first map may still be on its way."""
+        settings, waited_s = self._settings, (self._clock.monotonic_ns() - started_ns) / 1e9
+        is_due = not self._sites and waited_s < FIRST_MAP_WAIT_S and settings.checks.map
+        if is_due and has_machine_checks(settings, self._paths):
+            return None
+        return [it for own in self._sites.values() for it in own]
 
     async def _listen(self) -> None:
         """Open this process's telemetry ingest port and, in the engine, the port that feeds all agents.

@@ -6,6 +6,7 @@ A URL that has never been healthy is treated as a configuration error and opens 
 import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial
+from http import HTTPStatus
 
 import aiohttp
 import structlog
@@ -160,10 +161,20 @@ class HealthChecker:
             self._doubt(service, said, now_ms)
             return
         self._sources[service].spoke(now_ms)
-        if said.warning:
-            self._sources[service].fail(said.warning)
+        if warning := said.warning or self._redirect_warning(service, said.status):
+            self._sources[service].fail(warning)
         for it in heard:
             self._see(HealthObservation(now_ms - it.ago_ms, service, it.answer, took_ms, it.reason))
+
+    def _redirect_warning(self, service: str, status: int) -> str:
+        """Return a warning if a health check redirects, although it has answered by itself before."""
+        url = self._urls[service]
+        key = f"{url} without a redirect"
+        if HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
+            self._once_well.add(key)
+        elif 0 < status < MIN_ERROR_STATUS and key in self._once_well:
+            return f"{url} has begun to redirect (status {status}) and only shows that the service runs. Check where it leads, or set health to the final URL."
+        return ""
 
     def _doubt(self, service: str, said: CheckResponse, now_ms: int) -> None:
         url = self._urls[service]

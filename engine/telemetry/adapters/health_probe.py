@@ -92,6 +92,8 @@ class CheckResponse(msgspec.Struct, frozen=True):
     """The last URL requested, without its query, if redirects were followed."""
     warning: str = ""
     """A warning, with its fix, if the successful check may not reflect the service's health."""
+    awaits_map: bool = False
+    """Whether the probe has stopped at a redirect, because the restricted routes are not known yet."""
 
 
 ResultCallback = Callable[[tuple[RequestOutcome, ...], CheckResponse], None]
@@ -163,8 +165,8 @@ class CheckRunner:
         self._suspected = suspected
         self.served: Callable[[int], frozenset[str]] = lambda _now_ms: frozenset()
         """Returns the services that real traffic shows to be working at the given Unix time."""
-        self.sites: Callable[[], Sequence[Site]] = tuple
-        """Returns the sites on the map, whose private routes no redirect may reach."""
+        self.sites: Callable[[], Sequence[Site] | None] = tuple
+        """Returns the sites whose private routes no redirect may reach, or None while the map is due."""
 
     async def run(self) -> None:
         """Run the checks until cancelled."""
@@ -371,9 +373,12 @@ async def probe(
     host: str = "",
     trust: Trust = SYSTEM,
     expect: BodyExpectation | None = None,
-    sites: Sequence[Site] = (),
+    sites: Sequence[Site] | None = (),
 ) -> CheckResponse:
-    """Request ``url`` as a visitor would. Follow redirects within the site, but not to private routes of ``sites``."""
+    """Request ``url`` as a visitor would. Follow redirects within the site, but not to private routes of ``sites``.
+
+    If ``sites`` is None, any route may be private, so no redirect is followed.
+    """
     target, cookies, warning = RequestTarget(url, host), dict[str, str](), ""
     parts = urlsplit(url)
     if trust == SYSTEM and parts.scheme == "http" and not host and _is_unnamed(parts.hostname):
@@ -389,7 +394,9 @@ async def probe(
     for count in range(MAX_REDIRECTS + 1):
         said, location = await _request(session, target, trust, cookies, expect)
         following = redirect_target(target, location) if location else None
-        if following is None or is_private_url(sites, following.public_url):
+        if following is not None and sites is None:
+            return msgspec.structs.replace(said, awaits_map=True)
+        if following is None or is_private_url(sites or (), following.public_url):
             if location:
                 where = "a restricted route or a third party" if following else "another site"
                 warning = f"{url} redirects to {where}, {shown_url(location)}, so the probe may not reach the application. Set url and host in [probe] to a page that the application serves."

@@ -165,6 +165,8 @@ class SyntheticProbe:
 
     def _hear(self, heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
         """Add the request outcomes in ``heard`` to the probe's request and error counters."""
+        if said.awaits_map:
+            return  # The application has not been reached, so this is neither good nor bad.
         now_ms, url = self._clock.unix_ms(), self._asked.url
         # Earlier releases recorded a redirect as a good answer, without requesting its target.
         followed = f"{check_key(url, self._asked.expect)} with redirects"

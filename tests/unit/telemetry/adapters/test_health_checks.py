@@ -12,6 +12,7 @@ from engine.core.clock import SystemClock
 from engine.telemetry.adapters.health_checks import HealthChecker
 from engine.telemetry.healthy_once import HealthyOnceUrls
 from engine.telemetry.samples import HealthCheckResult, HealthObservation, MissedScrape, Observation
+from engine.telemetry.source_register import SourceRegister
 from tests.until import until
 
 
@@ -79,3 +80,23 @@ async def test_at_a_fixed_interval_a_timeout_counts_unless_the_checker_waited_fo
     assert [type(it) for it in unanswered] == [expected, expected]
     for it in unanswered:
         assert not isinstance(it, HealthObservation) or it.answer is HealthCheckResult.SILENT
+
+
+@pytest.mark.parametrize(
+    ("statuses", "is_warned"), [((200, 302), True), ((302, 302), False), ((200, 302, 200), False)]
+)
+async def test_a_health_check_that_begins_to_redirect_is_a_warning(statuses, is_warned) -> None:
+    left, register, before = iter(statuses), SourceRegister(), HealthyOnceUrls()
+
+    async def answer(_: web.Request) -> web.Response:
+        return web.Response(status=next(left), headers={"Location": "/install"})
+
+    app = web.Application()
+    app.router.add_get("/up", answer)
+    async with TestServer(app) as server, aiohttp.ClientSession() as session:
+        urls = {"orders": str(server.make_url("/up"))}
+        checker = HealthChecker(urls, id, SystemClock(), register=register, before=before)
+        for _ in statuses:
+            await checker.ask_all(session)
+    (state,) = register.states(SystemClock().unix_ms())
+    assert ("has begun to redirect" in state.why) is is_warned

@@ -5,6 +5,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from engine.core.clock import SystemClock
+from engine.telemetry.adapters.health_probe import probe
 from engine.telemetry.adapters.prometheus_api import PrometheusConfig
 from engine.telemetry.adapters.synthetic_probe import (
     REQUESTS_PER_QUERY,
@@ -12,6 +13,7 @@ from engine.telemetry.adapters.synthetic_probe import (
     SyntheticProbe,
 )
 from engine.telemetry.healthy_once import HealthyOnceUrls
+from engine.telemetry.probe_schedule import RequestOutcome
 from engine.telemetry.samples import LinkObservation, Observation
 from engine.telemetry.sliding_window import USERS
 from engine.telemetry.source_register import SourceRegister
@@ -89,3 +91,23 @@ async def test_a_query_gives_the_share_of_requests_that_fail() -> None:
         (2 * REQUESTS_PER_QUERY, REQUESTS_PER_QUERY // 4),
     ]
     assert why == "q: parse error: unexpected <eof>"
+
+
+async def test_no_redirect_is_followed_or_counted_before_the_map_has_arrived() -> None:
+    requested, seen = list[str](), list[Observation]()
+
+    async def answer(request: web.Request) -> web.Response:
+        requested.append(request.path)
+        return web.Response(status=302 if request.path == "/" else 200, headers={"Location": "/a"})
+
+    app = web.Application()
+    app.router.add_get("/{tail:.*}", answer)
+    async with TestServer(app) as server, aiohttp.ClientSession() as session:
+        url = str(server.make_url("/"))
+        (check,) = SyntheticProbe(
+            ProbeSource(url), ("front", 1_000), seen.append, SystemClock(), 0, SourceRegister()
+        ).questions()
+        for sites, paths in ((None, ["/"]), ((), ["/", "/", "/a"])):
+            response = await probe(session, url, sites=sites)
+            check.hear((RequestOutcome(response.answer, 1),), response)
+            assert (requested, bool(seen)) == (paths, sites is not None)
