@@ -76,6 +76,8 @@ class CheckScheduler:
         self._empty: dict[str, str] = {}
         self._missing: list[CollectorStatus] = []
         """The collectors that could not be created."""
+        self.other_gaps: tuple[CollectorStatus, ...] = ()
+        """What else this machine cannot check, such as the services that a failed scan has missed."""
         self._deep_until_s = 0.0
         self._deepened = asyncio.Event()
         self._state: object = None
@@ -106,7 +108,7 @@ class CheckScheduler:
             )
             for status in report.collectors
         )
-        return replace(report, collectors=(*statuses, *self._missing))
+        return replace(report, collectors=(*statuses, *self._missing, *self.other_gaps))
 
     def collector(self, name: str) -> Collector | None:
         """Return the collector with this name, or None if it has not been created."""

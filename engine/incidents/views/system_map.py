@@ -187,9 +187,9 @@ def _why_stale(
             SITE_DOWN.id in it.checks and not it.is_unsupported for it in known[node].collectors
         ):
             yield f"The map of {where} has not been read."
-        elif (found := known[node].system_map) is not None:
-            failed = (it for it in found.omissions if it.subject == DISCOVERY_SUBJECT)
-            yield from (f"{it.reason.rstrip('.')} on {where}." for it in failed)
+        else:
+            failed = (it for it in known[node].collectors if it.name == DISCOVERY_SUBJECT)
+            yield from (f"{it.problem} on {where}." for it in failed)
 
 
 def _incidents_by_site(state: ScreenState, findings: FindingsByIncident) -> dict[str, str]:

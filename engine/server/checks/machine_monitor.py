@@ -6,6 +6,7 @@ from functools import cached_property, partial
 
 from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.mapping.collectors import MapCollector, MapExtension
+from engine.checks.model import CollectorStatus
 from engine.checks.runner import CheckScheduler
 from engine.checks.synthetic.collectors import STATE_DIRECTORY
 from engine.checks.traffic.collectors import TrafficCollector
@@ -14,6 +15,7 @@ from engine.config.loader import EngineSettings, manifest_of, settings_of
 from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import Clock
+from engine.core.limitation import Limitation
 from engine.core.paths import DataPaths
 from engine.platforms.cluster_maps import CLUSTER_MAPS, ClusterMap
 from engine.platforms.observed_state import ObservedState
@@ -30,7 +32,7 @@ from engine.server.checks.session_processes import SessionProcesses
 from engine.server.delivery.evidence_recorder import EvidenceRecorder
 from engine.server.walks.walked_services import monitored_services
 from engine.topology.announcements import announcement_of
-from engine.topology.model import Connection, Omission
+from engine.topology.model import DISCOVERY_SUBJECT, Connection, Omission
 from engine.topology.peers import Announcement
 from engine.topology.references import References, references_in
 from engine.walk.cloud import CLOUD_COLLECTORS
@@ -67,8 +69,11 @@ class MachineMonitor:
         memory = it.memory if (it := self._map_collector()) else None
         return None if memory is None else references_in(memory, self._clock.unix_ms())
 
-    def show_omissions(self, omissions: tuple[Omission, ...]) -> None:
-        """Add what discovery has left out to the map."""
+    def show_scan(self, omissions: tuple[Omission, ...], failure: str) -> None:
+        """Add what discovery has left out to the map, and why its scan has failed to the report."""
+        if self._checks is not None:
+            status = CollectorStatus(name=DISCOVERY_SUBJECT, checks=())
+            self._checks.other_gaps = (status.because(Limitation(failure)),) if failure else ()
         if it := self._map_collector():
             it.left_out = omissions
 

@@ -1,7 +1,8 @@
 """Scans the host for services that are new, gone or on another port."""
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -42,6 +43,8 @@ from engine.topology.model import Omission
 MAX_PORTS_TRIED = 4
 MAX_HEALTH_SEARCHES = 3
 """How many scans look for the health endpoint of a process that has not joined yet."""
+MAX_PARALLEL_SEARCHES = 16
+"""Each search can wait for several timeouts, and holds a few sockets meanwhile."""
 
 
 class _Remembered(msgspec.Struct, frozen=True):
@@ -66,6 +69,10 @@ class HostScanner:
         """Whether a service has a new port on which its health check does not pass yet."""
         self.omissions = tuple[Omission, ...]()
         """What the last scan left out."""
+        self.silent_tools = tuple[str, ...]()
+        """The orchestrators that have answered an earlier scan, and failed in the last one."""
+        self._usual_failures: dict[str, int] = {}
+        """The fewest failed queries of each orchestrator. Another user's units may never be readable."""
         self._file = file
         self._known: dict[str, _Remembered] = {}
         with suppress(*QUERY_ERRORS):
@@ -78,6 +85,7 @@ class HostScanner:
         results, before = list[DiscoveryResult](), self._known
         found = await _list(settings.discovery or DiscoveryConfig(tools=()), results)
         self.omissions = tuple(it for result in results for it in result.omissions)
+        self._note_failures(results)
         specs = {it.workload: it for it in fleet.service if it.is_on_host}
         # The settings may name a running service differently, as with the alias of a unit.
         pids = {it.process for it in status.services if it.process}
@@ -110,6 +118,13 @@ class HostScanner:
             {key: it.ports for key, it in self._known.items()},
         )
 
+    def _note_failures(self, results: Sequence[DiscoveryResult]) -> None:
+        failures = Counter(it.tool for it in results if not (it.answered or it.is_absent))
+        usual = self._usual_failures
+        for tool in {it.tool for it in results if it.answered}:
+            usual[tool] = min(failures[tool], usual.get(tool, failures[tool]))
+        self.silent_tools = tuple(sorted(it for it in usual if failures[it] > usual[it]))
+
     async def _remember(self, key: str, service: DiscoveredService) -> None:
         known, binding = self._known.get(key, _Remembered()), binding_of(service.resource)
         if binding is not None and known.pid != service.pid:
@@ -136,13 +151,21 @@ class HostScanner:
         if not wanted:
             return
         # This reads every service of the host, so it runs once for all new ones.
-        for examined in await asyncio.to_thread(with_http_ports, [*found.values()], wanted):
+        services = await asyncio.to_thread(with_http_ports, [*found.values()], wanted)
+        slots = asyncio.Semaphore(MAX_PARALLEL_SEARCHES)
+        async with asyncio.TaskGroup() as tasks:
+            for service in services:
+                tasks.create_task(self._search_one(wanted[service.name], service, slots))
+
+    async def _search_one(
+        self, key: str, examined: DiscoveredService, slots: asyncio.Semaphore
+    ) -> None:
+        async with slots:
             (asked,) = await with_open_ports(await with_health(await with_listeners([examined])))
             if is_visited_directly(asked):
                 page = (await pages_of([asked])).get(asked.name)
                 # Only the URL is remembered, so a page that needs a Host header would fail.
                 asked = asked if page and page.host else with_front_page_check(asked, page)
-            key = wanted[examined.name]
             self._known[key] = replace(
                 self._known[key],
                 health=asked.health,

@@ -14,7 +14,7 @@ from engine.core.types import WorkloadsChanged
 from engine.platforms.young_workers import MIN_WORKER_AGE_MS, SHORT_LIVED
 from engine.server.discovery.host_fingerprint import Fingerprint, FingerprintReader
 from engine.server.discovery.host_scanner import HostScanner, ended_processes
-from engine.topology.model import DISCOVERY_SUBJECT, Connection, Omission
+from engine.topology.model import Connection, Omission
 from engine.topology.references import References
 
 IDLE_SCAN_S = 600.0
@@ -40,7 +40,8 @@ class HostWatch:
         self._fingerprint = Fingerprint()
         self._inputs: object = None
         self._hints: object = None
-        self._failure: tuple[Omission, ...] = ()
+        self.failure = ""
+        """Why the last scan may have missed new services, or an empty string."""
         self._missing_s: dict[str, float] = {}
         self._scanned_s = self._opened_s = self._changed_s = float("-inf")
         self._interval_s = IDLE_SCAN_S
@@ -48,7 +49,7 @@ class HostWatch:
     @property
     def omissions(self) -> tuple[Omission, ...]:
         """What the last scan left out."""
-        return (*self._failure, *self._differences.postponed, *self._scanner.omissions)
+        return (*self._differences.postponed, *self._scanner.omissions)
 
     async def due(
         self,
@@ -82,11 +83,15 @@ class HostWatch:
             async with asyncio.timeout(SCAN_TIMEOUT_S):
                 with shared_socket_tables():
                     scan = await self._scanner.scan(settings, fleet, status)
-            self._failure = ()
+            silent = " and ".join(self._scanner.silent_tools)
+            self.failure = silent and _failed_scan(f"got no answer from {silent}")
         except Exception as error:
             # This process also executes fixes and freezes, so a broken scan must not end it.
             log.exception("host_not_scanned")
-            scan, self._failure = HostScan(), (_failed_scan(error),)
+            how = f"failed ({type(error).__name__})"
+            if isinstance(error, TimeoutError):
+                how = f"took more than {SCAN_TIMEOUT_S:.0f} s"
+            scan, self.failure = HostScan(), _failed_scan(how)
         # No process changes when a service that is already down is deleted.
         missing = {it.workload for it in fleet.service if it.is_on_host} - scan.found.keys()
         self._missing_s = {it: self._missing_s.get(it, now_s) for it in missing}
@@ -124,10 +129,5 @@ class HostWatch:
         return self._scanner.is_port_unconfirmed and now_s - self._opened_s < PORT_RETRY_S
 
 
-def _failed_scan(error: Exception) -> Omission:
-    is_slow = isinstance(error, TimeoutError)
-    how = (
-        f"took more than {SCAN_TIMEOUT_S:.0f} s" if is_slow else f"failed ({type(error).__name__})"
-    )
-    reason = f"The last scan for services {how}, so new services are not monitored."
-    return Omission(subject=DISCOVERY_SUBJECT, reason=reason)
+def _failed_scan(how: str) -> str:
+    return f"The last scan for services {how}, so new services are not monitored"

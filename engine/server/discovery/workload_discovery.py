@@ -111,7 +111,7 @@ class WorkloadDiscovery:
             from engine.server.discovery.host_watch import HostWatch  # Loads all of discovery.
 
             self._host = HostWatch(self._file)
-        monitor.show_omissions(self._host.omissions)
+        monitor.show_scan(self._host.omissions, self._host.failure)
         return await self._host.due(
             *(settings, fleet, monitor.status, monitor.connections, now_s),
             is_fixing=self.is_fixing(),

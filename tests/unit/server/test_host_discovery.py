@@ -34,6 +34,7 @@ from engine.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,
+    DiscoveryResult,
 )
 from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.observed_state import ObservedState
@@ -348,6 +349,21 @@ async def test_the_checks_and_states_of_other_services_outlive_a_change(host, tm
             assert [it.name for it in monitor.status.services] == list(store.services()) == ["web"]
 
 
+async def test_a_failed_scan_is_in_the_report_without_the_map(host, tmp_path):
+    host.configure(f"[checks]\nhost = false\nmap = false\n{WEB}{DB}")
+    paths, clock = DataPaths(tmp_path / "data"), SystemClock()
+    paths.actuator.mkdir(parents=True)
+    prepare(tmp_path / "shop.toml", paths)
+    async with aclosing(MachineMonitor(paths, clock, None)) as monitor:
+        with closing(ExecutorStore(paths.hands)) as store:
+            reader = ServiceStateReader(host.effective.resources, store, clock)
+            checks = await monitor.follow(host.effective, host.fleet, reader, ())
+            for failure, problems in (("It failed", ["It failed"]), ("", [])):
+                monitor.show_scan((), failure)
+                gaps = (it for it in checks.report.collectors if it.name == DISCOVERY_SUBJECT)
+                assert [it.problem for it in gaps] == problems
+
+
 async def test_the_end_of_a_discovered_process_is_a_crash_although_nothing_uses_it(host, tmp_path):
     host.configure(f"[checks]\nhost = false\n{WEB}{DB}")
     host.start("chat", **CHAT)
@@ -625,8 +641,40 @@ async def test_a_failed_scan_is_reported_until_one_succeeds(host, monkeypatch, e
         broken.setattr(host_scanner, "list_services", AsyncMock(side_effect=error))
         await host.after(3)
 
-    (omission,) = host.watch.omissions
-    assert omission.subject == DISCOVERY_SUBJECT
-    assert words in omission.reason
+    assert words in host.watch.failure
     await host.after()
-    assert not host.watch.omissions
+    assert not host.watch.failure
+
+
+async def test_an_orchestrator_that_stops_answering_is_reported(host, monkeypatch):
+    async def failure_after(*results):
+        async def list_services(_, tell):
+            for result in results:
+                tell(result)
+            return tuple(host.listed.values())
+
+        monkeypatch.setattr(host_scanner, "list_services", list_services)
+        await host.after(603)
+        return host.watch.failure
+
+    units, foreign_units = (DiscoveryResult("systemd", it, "") for it in (True, False))
+    docker, no_docker = (DiscoveryResult("docker", it, "") for it in (True, False))
+    assert not await failure_after(units, foreign_units, no_docker), "these have never worked"
+    assert not await failure_after(units, foreign_units, docker)
+    assert "no answer from docker," in await failure_after(units, foreign_units, no_docker)
+    assert not await failure_after(units, replace(no_docker, is_absent=True))
+
+
+async def test_new_services_do_not_wait_for_each_others_health_search(host, monkeypatch):
+    everyone = asyncio.Barrier(8)
+
+    async def with_health(services):
+        await everyone.wait()
+        return services
+
+    monkeypatch.setattr(host_scanner, "with_health", with_health)
+    for number in range(everyone.parties):
+        host.start(f"site{number}", ports=(20_000 + number,))
+    async with asyncio.timeout(60):
+        await host.after(3)
+    assert not host.watch.failure

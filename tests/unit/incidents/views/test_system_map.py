@@ -4,11 +4,14 @@ import argparse
 import json
 
 import msgspec
+import pytest
 from msgspec.structs import replace
 
 from controlroom.window.scene.map_objects import floor_rows
+from engine.checks.model import CheckReport, CollectorStatus
 from engine.cli import doctor_instance, engine_state, status
 from engine.cli.finding import DoctorStatus
+from engine.core.limitation import Limitation
 from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.incidents.detail_recorder import DetailRecorder
 from engine.incidents.recorded_details import DetailKind, read_details
@@ -24,7 +27,7 @@ from engine.incidents.views.status_report import (
 from engine.incidents.views.system_map import MapView
 from engine.stream.state import Health, MuteRow
 from engine.stream.state_delta import diff
-from engine.topology.model import DISCOVERY_SUBJECT, Omission
+from engine.topology.model import DISCOVERY_SUBJECT
 from engine.web.overview_page import overview_page
 from tests.mapped_fleet import BANK, NOW_MS, report, shown
 from tests.unit.agents.checked_site import FLEET
@@ -137,10 +140,12 @@ def test_a_site_whose_visitors_fail_is_not_counted_as_up():
     assert f"Sites: 1 degraded, 1 unknown, {len(rest)} up." in summary
 
 
-def test_a_failed_scan_for_services_is_not_ok():
-    healthy = report()
-    failed = Omission(subject=DISCOVERY_SUBJECT, reason="The last scan for services failed.")
-    state = shown(replace(healthy, system_map=replace(healthy.system_map, omissions=(failed,))))
+@pytest.mark.parametrize("has_map", [True, False])
+def test_a_failed_scan_for_services_is_not_ok(has_map):
+    healthy = report() if has_map else CheckReport(at_ms=NOW_MS)
+    failed = CollectorStatus(name=DISCOVERY_SUBJECT, checks=())
+    failed = failed.because(Limitation("The last scan for services failed"))
+    state = shown(replace(healthy, collectors=(*healthy.collectors, failed)))
 
     assert fleet_status(state) is FleetStatus.UNKNOWN
     assert "The last scan for services failed" in list(status_lines(state))[1]
