@@ -7,6 +7,7 @@ from functools import lru_cache
 
 from engine.checks.traffic.formats import Request
 
+OWN_AGENT = "incident-commander"
 MAX_AGENT_CHARS = 256
 MAX_CLIENTS = 100
 """Distinct clients are counted up to this number."""
@@ -69,7 +70,7 @@ def is_robot(agent: str) -> bool:
 
 def is_own_probe(agent: str) -> bool:
     """Check whether the User-Agent ``agent`` is that of this product."""
-    return "incident-commander" in agent
+    return OWN_AGENT in agent
 
 
 def is_health_path(path: str) -> bool:

@@ -26,7 +26,7 @@ from engine.checks.stored_value import StoredValue
 from engine.checks.traffic.baselines import Baselines
 from engine.checks.traffic.catalogue import CHECKS
 from engine.checks.traffic.client_watch import ClientCount, ClientWatch
-from engine.checks.traffic.clients import ClientResolver, is_own_probe
+from engine.checks.traffic.clients import OWN_AGENT, ClientResolver, is_own_probe
 from engine.checks.traffic.conventions import TRAFFIC
 from engine.checks.traffic.coverage import unlogged_sites, unread_logs
 from engine.checks.traffic.declared_formats import DeclaredLog
@@ -80,6 +80,7 @@ UPDATE_BASELINES_MS = 30_000
 MAX_FAILURE_COUNTS = 4_096
 ONCE_RECENT_MS = 300_000
 """A single run counts the requests of this period."""
+_UNLOGGED = ("", "-")
 
 
 class TrafficInputs(msgspec.Struct, frozen=True):
@@ -122,6 +123,7 @@ class _Log:
         self.writers: tuple[str, ...] = ()
         """The sites whose requests may be in the log."""
         self._sites: ProxySites | None = None
+        self.has_outside_clients = False
 
     def attribute(self, requests: list[Request], sites: ProxySites) -> None:
         if sites is not self._sites:
@@ -391,8 +393,28 @@ class TrafficCollector(Collector):
 
     def _note_pages(self, log: _Log, requests: list[Request], at_ms: int) -> None:
         if requests:
-            own = {*self._fleet_addresses(), *(at for it in self._map.hosts for at in it.addresses)}
-            self._visited.add(at_ms, requests, log.writers, own)
+            self._visited.add(at_ms, requests, log.writers, self._own_addresses())
+
+    def _own_addresses(self) -> set[str]:
+        return {*self._fleet_addresses(), *(at for it in self._map.hosts for at in it.addresses)}
+
+    def _mark_probes(self, log: _Log, requests: list[Request]) -> None:
+        """Recognise our probes by their address and page, in the lines that have no user agent.
+
+        Behind a local tunnel all visitors have such an address, so the log must also show others.
+        """
+        anonymous = [it for it in requests if it.agent in _UNLOGGED and it.client]
+        if not anonymous:
+            return
+        own = {"127.0.0.1", "::1", *self._own_addresses()}
+        pages = {"/", *(it.path for site in self._map.sites for it in site.routes)}
+        pages.update(it.path for common in self.common_pages.values() for it in common)
+        for request in anonymous:
+            is_local = request.client.removeprefix("::ffff:") in own
+            log.has_outside_clients |= not is_local
+            is_direct = is_local and log.has_outside_clients and request.forwarded_for in _UNLOGGED
+            if is_direct and request.method == "GET" and request.target in pages:
+                request.agent = OWN_AGENT
 
     def _count_failures(self, log: _Log, requests: list[Request]) -> None:
         monitor = log.monitor
@@ -544,6 +566,7 @@ class TrafficCollector(Collector):
         self, log: _Log, requests: list[Request], written_ms: int, context: CheckContext
     ) -> None:
         log.has_backlog = bool(requests)
+        self._mark_probes(log, requests)
         log.attribute(requests, self._sites_of(log.service))
         self._note_pages(log, requests, min(written_ms, context.now_ms))
         self._attach_baselines(log)
@@ -566,6 +589,7 @@ class TrafficCollector(Collector):
         weight = 1 + skipped / len(requests) if requests else 1
         if skipped:
             log.skipped, log.skipped_ms = log.skipped + skipped, now_ms
+        self._mark_probes(log, requests)
         log.attribute(requests, self._sites_of(log.service))
         readings: Mapping[str, Reading] = log.monitor.add(now_ms, requests, weight)
         self._count_failures(log, requests)
@@ -635,6 +659,7 @@ class TrafficCollector(Collector):
             is_entry=self._is_entry(log.service),
             restarted_ms=self._last_restart_ms(log.service),
             is_web_server=log.service in self._found and bool(self._found[log.service].server),
+            once=self._baselines is None,
         )
 
     def _findings(self, log: _Log, now_ms: int) -> Iterator[CheckFinding]:

@@ -224,6 +224,14 @@ class CusumTest:
             self.episode.started_ms = min(self.episode.started_ms, started_ms)
             self.is_alarmed = self.episode.is_significant = self._ends_with_success = True
 
+    def seems_recovered(self, now_ms: int) -> bool:
+        """Check whether successes and a long pause have followed the last bad request of an alarm."""
+        return (
+            self.episode is not None
+            and self._recovery >= MIN_RECOVERY_SCORE
+            and now_ms - self.episode.last_bad_ms > self.episode.quiet_limit_ms
+        )
+
     @property
     def _awaits_success(self) -> bool:
         is_shown = self._recovery >= MIN_RECOVERY_SCORE if self.is_alarmed else self.is_passing

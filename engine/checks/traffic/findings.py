@@ -126,6 +126,8 @@ class LogContext(msgspec.Struct, frozen=True, kw_only=True):
     is_web_server: bool = False
     site: str = ""
     """The host name of the only site that writes to the log, if the configuration shows one."""
+    once: bool = False
+    """Whether this is a single inspection, which cannot wait for further requests."""
 
 
 def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
@@ -247,16 +249,18 @@ def _all_rises(monitor: LogMonitor, log: LogContext) -> Iterator[tuple[_Rise, Ch
 
 
 def _unless_past(finding: CheckFinding, rise: _Rise, log: LogContext) -> CheckFinding:
-    """Make ``finding`` informational if it does not show that requests fail now."""
+    """Lower the severity of ``finding`` if it does not show that requests fail now."""
+    severity = FindingSeverity.INFO
     if log.now_ms - rise.last_bad_ms > MAX_QUIET_MS:
         detail = "Too few requests have arrived since then to show a recovery."
     elif _is_restart(rise, log):
         detail = "A service is restarting."
+    elif log.once and rise.test.seems_recovered(log.now_ms):
+        severity = min(finding.severity, FindingSeverity.WARNING)
+        detail = "The few requests since then have succeeded."
     else:
         return finding
-    return msgspec.structs.replace(
-        finding, severity=FindingSeverity.INFO, details=(detail, *finding.details)
-    )
+    return msgspec.structs.replace(finding, severity=severity, details=(detail, *finding.details))
 
 
 def _rises(

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from engine.checks.collector import CheckContext, CollectorResult, ServiceTarget
 from engine.checks.synthetic.flows import USER_AGENT
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
@@ -76,3 +78,22 @@ def test_one_failed_visit_is_reported_only_if_no_probe_covers_its_known_route() 
     assert site.unrecovered == [UNPROBED_ROUTES]
     site.run(1, {"/report": 200}, probe=200)
     assert site.unrecovered == []
+
+
+@pytest.mark.parametrize(
+    ("visitor", "local_path", "counted"),
+    [("198.51.100.7", "/", 10), ("198.51.100.7", "/api/orders", 20), ("127.0.0.1", "/", 20)],
+    ids=["a probe", "a local caller", "behind a tunnel"],
+)
+def test_a_probe_is_no_visitor_in_a_log_without_user_agents(visitor, local_path, counted) -> None:
+    stream = AccessLogStream("proxy", "logs")
+    collector = TrafficCollector(TrafficConfig(), TrafficInputs([stream]))
+    for second in range(10):
+        for client, path in ((visitor, "/"), ("127.0.0.1", local_path)):
+            line = f'{client} - - [15/Jan/2027:08:00:0{second} +0000] "GET {path} HTTP/1.1" 200 1'
+            stream.feed([line.encode()])
+        services = (ServiceTarget(name="proxy"),)
+        result = collector.collect(
+            CheckContext(now_ms=1_000 * (NOW_S + second), services=services, system_map=MAP)
+        )
+    assert sum(it.requests for it in result.traffic) == counted

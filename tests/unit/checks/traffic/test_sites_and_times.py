@@ -133,3 +133,22 @@ def test_a_flush_that_is_read_in_two_parts_keeps_its_times(split):
     monitor.add(1_000 * (NOW_S - 1), flushed[:split])
     monitor.add(1_000 * NOW_S, flushed[split:])
     assert len(critical(monitor)) == 1
+
+
+@pytest.mark.parametrize(
+    ("successes", "once", "severity"),
+    [
+        (2, True, FindingSeverity.WARNING),
+        (0, True, FindingSeverity.CRITICAL),
+        (2, False, FindingSeverity.CRITICAL),
+    ],
+)
+def test_an_inspection_only_warns_of_failures_that_successes_have_followed(
+    successes, once, severity
+):
+    logged = requests(-300, -60) + requests(-60, -30, 500) + requests(-30, successes - 30)
+    log = LogContext(
+        now_ms=1_000 * NOW_S, service="proxy", command="", resolve=lambda _: Upstream(), once=once
+    )
+    findings = log_findings(replayed(logged, NOW_S - 31 + successes), log)
+    assert [it.severity for it in findings if "errors" in it.check] == [severity]
