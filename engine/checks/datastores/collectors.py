@@ -28,9 +28,11 @@ def datastore_collectors(
     the services' processes change, and add the collectors whose names are new.
     """
     collectors: list[Collector] = []
+    replicated = {it.name for it in services if len(it.pids) > 1}
     for name, kind in store_types(services, settings, credentials_dir).items():
         if kind:
             collectors += driver_of(kind).collectors(name, settings, credentials_dir)
+            collectors += [_OtherReplicas(name)] if name in replicated else []
         elif name in settings:
             collectors.append(_UnknownStore(name))
     return collectors
@@ -90,3 +92,23 @@ class _UnknownStore(Collector):
             remedy=f"Set type in [checks.datastore.{self.service}] "
             f"to one of {', '.join(StoreType)}.",
         )
+
+
+class _OtherReplicas(Collector):
+    """Reports that only one of a store's replicas is read."""
+
+    checks = ()
+    interval_s = deep_interval_s = 60.0
+
+    def __init__(self, service: str) -> None:
+        self.name = f"other replicas of {service}"
+        self.service = service
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        target = context.service(self.service)
+        if target is not None and len(target.pids) > 1:
+            raise CheckUnavailableError(
+                f"{self.service} has {len(target.pids)} replicas, and only one is checked",
+                remedy="Give each other replica a [checks.datastore.NAME] with its type and address.",
+            )
+        return CollectorResult(empty_reason="it has no other replica")

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from engine.checks.collector import ServiceTarget
+from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
 from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
 from engine.checks.datastores.latency import NETWORK_THRESHOLDS, LatencyHistory
@@ -176,6 +176,16 @@ def test_a_queue_is_critical_only_if_it_stops_unusually_while_jobs_arrive(length
 def test_no_service_is_blamed_for_a_queue_with_an_uncertain_consumer(consumers):
     (finding,) = follow_queue(range(14), consumers)
     assert (finding.check, finding.service) == ("queue.unconsumed", "db")
+
+
+def test_the_other_replicas_of_a_store_are_reported_as_not_checked():
+    settings = {"db": DatastoreConfig(type=StoreType.POSTGRES)}
+    single, pair = (ServiceTarget(name="db", pids=pids) for pids in ((1,), (1, 2)))
+    assert len(datastore_collectors([single], settings, None)) == 1
+    _, others = datastore_collectors([pair], settings, None)
+    with pytest.raises(CheckUnavailableError, match="2 replicas"):
+        others.collect(CheckContext(now_ms=1, services=(pair,)))
+    assert not others.collect(CheckContext(now_ms=1, services=(single,))).unavailable
 
 
 def test_a_running_service_that_only_uses_a_database_image_gets_no_collector():
