@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 import msgspec
 
-from engine.checks.host.forecast import MINUTE_MS, URGENT_SHARE
+from engine.checks.host.forecast import MINUTE_MS, NEARLY_FULL_SHARE, RELIEF_SHARE, URGENT_SHARE
 from engine.checks.host.leaks import LEAK
 from engine.checks.host.postponed import POSTPONED
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecast
@@ -41,6 +41,8 @@ def forecasts(window: SlidingWindow, now_ms: int) -> tuple[LimitForecast, ...]:
     if window.is_stale(now_ms):
         return ()
     standing = window.outlook.standing(now_ms / 1_000)
+    if not window.is_rehearsal:  # Drills inject the same fault again and again.
+        standing = tuple(it for it in standing if not _has_drained_before(it))
     return tuple(_forecast(it) for it in standing if not _is_left_to_check(it, window, now_ms))
 
 
@@ -68,6 +70,15 @@ def without_other_forecasts(
     if any(it.signal in ahead for it in own):
         return own
     return [it for it in anomalies if it.signal not in ahead] or anomalies
+
+
+def _has_drained_before(foreseen: ExhaustionForecast) -> bool:
+    """Check whether a queue is no fuller than in its last burst, which stayed clear of the limit."""
+    return (
+        foreseen.kind == SignalKind.QUEUE
+        and 0 < foreseen.earlier_peak < NEARLY_FULL_SHARE
+        and foreseen.share < min(NEARLY_FULL_SHARE, foreseen.earlier_peak + RELIEF_SHARE / 2)
+    )
 
 
 def _is_left_to_check(foreseen: ExhaustionForecast, window: SlidingWindow, now_ms: int) -> bool:

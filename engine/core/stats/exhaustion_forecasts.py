@@ -7,7 +7,7 @@ is erased from the history, so that the same leak is detected again after a rest
 """
 
 from collections import deque
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import inf
 
 from engine.core.stats.ramp import HISTORY_SAMPLES
@@ -47,6 +47,8 @@ class ExhaustionForecast:
     latest_s: float
     samples: int
     """Number of samples in the rise."""
+    earlier_peak: float = 0.0
+    """The highest used fraction in the last rise that was forecast and then fell back, or 0."""
 
 
 class _TrackedResource:
@@ -58,17 +60,17 @@ class _TrackedResource:
         self.standing: ExhaustionForecast | None = None
         self.unsaid = 0
         """Number of samples since the forecast was last confirmed."""
+        self.peak = self.earlier_peak = 0.0
 
     def add(self, at_s: float, service: str, kind: str, share: float) -> None:
         self.past.append((at_s, share))
         crossing = self.runway.step(at_s, share)
         if crossing is not None:
-            self.standing, self.unsaid = (
-                _make_forecast(crossing, at_s, service, kind, share, self.past),
-                0,
-            )
+            forecast = _make_forecast(crossing, at_s, service, kind, share, self.past)
+            self.standing, self.unsaid = replace(forecast, earlier_peak=self.earlier_peak), 0
+            self.peak = max(self.peak, share)
         elif self.standing is not None:
-            self.unsaid += 1
+            self.unsaid, self.peak = self.unsaid + 1, max(self.peak, share)
             self._look_back(share)
 
     def _look_back(self, share: float) -> None:
@@ -83,6 +85,7 @@ class _TrackedResource:
             return
         kept = [(at_s, earlier) for at_s, earlier in self.past if at_s < standing.began_s]
         self.runway, self.standing = TimeToLimitForecaster(1.0, is_above=True), None
+        self.earlier_peak, self.peak = self.peak, 0.0
         self.past.clear()
         for at_s, earlier in kept:
             self.past.append((at_s, earlier))
