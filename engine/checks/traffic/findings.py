@@ -255,7 +255,7 @@ def _unless_past(finding: CheckFinding, rise: _Rise, log: LogContext) -> CheckFi
         detail = "Too few requests have arrived since then to show a recovery."
     elif _is_restart(rise, log):
         detail = "A service is restarting."
-    elif log.once and rise.test.seems_recovered(log.now_ms):
+    elif log.once and rise.object.kind == "route" and rise.test.seems_recovered(log.now_ms):
         severity = min(finding.severity, FindingSeverity.WARNING)
         detail = "The few requests since then have succeeded."
     else:
