@@ -68,9 +68,13 @@ _UNRESOLVED = re.compile(
     r"|unknown (?:mysql )?server host|\blookup \S+ on \S+:53"
 )
 _PATH = re.compile(r"(?:(?<![\w/.:~-])|(?<=unix:))/(?:[\w.@+-]+/)*[\w.@+-]*[\w@+-]")
+_REQUEST = re.compile(
+    r"\b(?:GET|HEAD|POST|PUT|PATCH|DELETE)[^\w/]{1,4}/[^\s\"']*|Server Error: /\S*$"
+    r"|(?<![^\s\"'])/[^\s\"']*(?= \[(?:GET|HEAD|POST|PUT|PATCH|DELETE)\]| HTTP/)"
+)
+"""The target of a request, with its query. A visitor has chosen every path in it."""
 _AS_ROUTE = (
-    r"(?:\b(?:GET|HEAD|POST|PUT|PATCH|DELETE)|(?i:\b(?:route|ur[il]|request|endpoint))|Server Error)"
-    r"\W{{1,4}}{0}(?![\w/])|{0}(?:\?\w| \[[A-Z]+\]| HTTP/)"
+    r"(?:(?i:\b(?:route|ur[il]|request|endpoint))|Server Error)\W{{1,4}}{0}(?![\w/])|{0}\?\w"
 )
 _AS_FILE = (
     r"""["'`]{0}/?["'`]|{0}/?\)?:? \(?(?:\d+: |Permission|Read-only|No space|E[A-Z]{{4}})"""
@@ -143,7 +147,7 @@ class LoggedError(NamedTuple):
         )
 
     def names_route(self, path: str) -> bool:
-        """Check whether the line names ``path`` as the path of a URL."""
+        """Check whether the line names ``path`` in a way that suggests a URL."""
         return re.search(_AS_ROUTE.format(re.escape(path)), self.line) is not None
 
     def names_file(self, path: str) -> bool:
@@ -210,7 +214,9 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     line = " ".join((line, *details, *following))
     before = lines[max(0, index - 6) : index][::-1]
     frames = (_PYTHON_FRAME.match(it) or _NODE_SOURCE.match(it) for it in before)
-    paths = tuple(dict.fromkeys(_PATH.findall(line)))[:MAX_MENTIONS]
+    requested = _PATH.findall(" ".join(_REQUEST.findall(line)))
+    named = (it for it in _PATH.findall(_REQUEST.sub(" ", line)) if it not in requested)
+    paths = tuple(dict.fromkeys(named))[:MAX_MENTIONS]
     located = [it for it in paths if re.search(_LOCATED.format(re.escape(it)), line)]
     after = (it[1] for it in map(_NODE_FRAME.match, lines[index + 1 : index + 6]) if it)
     source = next((it[1] for it in frames if it), "") or "".join(located[-1:]) or next(after, "")

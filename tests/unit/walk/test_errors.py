@@ -105,3 +105,18 @@ def test_an_error_after_which_a_server_went_on_yields_to_the_fatal_one(progress,
 def test_the_name_of_an_error_number_counts_only_as_a_whole_word(line, number, is_unresolved):
     (error,) = errors_in([line])
     assert (error.number, error.is_unresolved) == (number, is_unresolved)
+
+
+@pytest.mark.parametrize(
+    ("line", "paths"),
+    [
+        ('Rack app ("POST /var/log" - (10.0.0.1)): Error: read-only transaction', ()),
+        ("ERROR in app: Exception on /etc/shadow [GET]", ()),
+        ("Internal Server Error: /srv/data/", ()),
+        ("ERROR GET /view?file=/etc/shadow: permission denied: '/etc/shadow'", ()),
+        ("ERROR POST /upload: permission denied: '/srv/app/upload'", ("/srv/app/upload",)),
+        ("Error: cannot open uri=/srv/app.db?mode=ro", ("/srv/app.db",)),
+    ],
+)
+def test_a_path_that_a_visitor_has_requested_is_no_file(line, paths):
+    assert decisive_error([line]).paths == paths
