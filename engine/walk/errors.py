@@ -129,6 +129,12 @@ class LoggedError(NamedTuple):
         return _RELATIVE_PATH.findall(self.line)[:MAX_MENTIONS]
 
     @property
+    def is_testable(self) -> bool:
+        """Whether the line mentions something to test, or a request that the error has ended."""
+        is_mention = self.paths or self.addresses or self.is_unresolved
+        return bool(is_mention or _REQUEST.search(self.line))
+
+    @property
     def is_launchers(self) -> bool:
         """Whether the line only says that another program has failed."""
         return _LAUNCHER.search(self.line) is not None

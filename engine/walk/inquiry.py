@@ -257,8 +257,7 @@ class Inquiry:
         # The newest errors are the likeliest to belong to the current failure.
         spans = ([it.text for it in recent if it.age_s <= span_s] for span_s in (10, 60, 3_600))
         others = {it.key: it for span in spans for it in errors_in(span) if it.key not in seen}
-        is_testable = (it for it in others.values() if it.paths or it.addresses or it.is_unresolved)
-        return own, [it for it in is_testable if not it.is_visitors]
+        return own, [it for it in others.values() if it.is_testable and not it.is_visitors]
 
     def _test_error(
         self, service: WalkedService, error: LoggedError, verb: str, *, is_first: bool
