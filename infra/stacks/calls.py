@@ -19,6 +19,7 @@ class AwsResourceScope(StrEnum):
     TASKS = "tasks"
     FUNCTIONS = "functions"
     LOGS = "logs"
+    STACKS = "stacks"
     ALARM_QUEUE = "alarm queue"
     """The process's own alarm queue."""
     LEDGER = "ledger"
@@ -131,7 +132,15 @@ CALLS = (
         KNOWLEDGE_BASE, ("engine",), AwsResourceScope.KNOWLEDGE_NAME, ("ssm:GetParameter",)
     ),
     AwsCallGroup(HARNESS, ("engine",), AwsResourceScope.HARNESS_NAME, ("ssm:GetParameter",)),
-    AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.ANYTHING, ("ssm:ListCommands",)),
+    AwsCallGroup(
+        EXECUTOR,
+        ACTUATOR,
+        AwsResourceScope.ANYTHING,
+        ("cloudformation:ListStacks", "ssm:ListCommands"),
+    ),
+    AwsCallGroup(
+        EXECUTOR, ACTUATOR, AwsResourceScope.STACKS, ("cloudformation:ListStackResources",)
+    ),
     AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.MANAGED_TASKS, ("ecs:StopTask",)),
     AwsCallGroup(
         EXECUTOR,
