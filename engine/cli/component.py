@@ -236,7 +236,7 @@ async def _until_asked_to_stop(
     """Run a coroutine until the process is asked to stop, then cancel it and wait for its cleanup."""
     from engine.core.process.daemon_thread import start_thread_pool
     from engine.core.process.parent_watch import shutdown_event
-    from engine.core.process.stall_watchdog import exit_if_stalled, feed_systemd_watchdog
+    from engine.core.process.stall_watchdog import exit_if_stalled, feed_watchdog
 
     start_thread_pool()
     orphaned = asyncio.Event() if outlast is not None else None
@@ -249,7 +249,7 @@ async def _until_asked_to_stop(
             stop.set()
 
     alone = asyncio.ensure_future(go_on_alone())
-    watchdog = asyncio.gather(exit_if_stalled(spares_start=True), feed_systemd_watchdog())
+    watchdog = asyncio.gather(exit_if_stalled(spares_start=True), feed_watchdog())
     work = asyncio.ensure_future(part)
     asked = asyncio.ensure_future(stop.wait())
     await asyncio.wait({work, asked}, return_when=asyncio.FIRST_COMPLETED)

@@ -45,7 +45,9 @@ def secret_copies(config: Path, paths: DataPaths) -> Iterator[tuple[Path, str]]:
         paths.root / ISOLATION_DIR: "copies of the tokens and TLS keys that the agents use",
         paths.teller_orders: "the notifier's settings, with any webhook URL",
     }
-    places |= dict.fromkeys(_drop_ins(config), "your systemd drop-in, with any tokens that it sets")
+    places |= dict.fromkeys(
+        _drop_ins(config), "your drop-in for a unit, with any tokens that it sets"
+    )
     with suppress(Malformed):
         if (notify := read_settings(config)[0].tell) is not None:
             folder = Secrets(notify.secrets).folder

@@ -102,7 +102,7 @@ async def test_systemds_watchdog_gets_keep_alives(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(stall_watchdog, "WATCHDOG_INTERVAL_S", 0.01)
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as systemd:
         systemd.bind(f"\0{name}")
-        feeding = asyncio.create_task(stall_watchdog.feed_systemd_watchdog())
+        feeding = asyncio.create_task(stall_watchdog.feed_watchdog())
 
         for _ in range(2):
             assert await asyncio.get_running_loop().sock_recv(systemd, 64) == b"WATCHDOG=1"
