@@ -26,7 +26,7 @@ BROKEN_SHARE = 0.1
 """The share of failed requests from which a service is broken, unless they are too few to tell."""
 BROKEN_MIN_RATE = 0.5
 """The failed requests per second that are enough without an outage: three in six seconds."""
-PROGRESS_UNKNOWN = "running; progress unknown"
+COMPLETED, PROGRESS_UNKNOWN = "completed", "running; progress unknown"
 REQUESTS_FAIL, PROBES_FAIL = "requests fail", "user probe fails"
 
 
@@ -111,7 +111,7 @@ def with_service_status(state: ScreenState) -> ScreenState:
         row = state.services.get(name)
         if row is not None and row.health is Health.OK and name not in marked:
             marked[name] = replace(row, health=Health.WARN, note=reason)
-    state = _with_services(state, marked)
+    state = _with_services(state, {it.name: it for it in _unproven_jobs(state)} | marked)
     return _with_worker_status(_with_services(state, {it.name: it for it in _broken(state)}))
 
 
@@ -157,6 +157,15 @@ def _broken(state: ScreenState) -> Iterator[ServiceRow]:
             for it in unmuted
         ):
             yield replace(row, health=Health.BROKEN)
+
+
+def _unproven_jobs(state: ScreenState) -> Iterator[ServiceRow]:
+    """Yield the services that have completed for their manager, but whose job shows no success."""
+    for job in state.work.values():
+        row = state.services.get(job.service)
+        if job.kind == "job" and job.health is not Health.OK and row and row.note == COMPLETED:
+            is_failing = job.health is Health.BROKEN and not job.is_packaged
+            yield replace(row, health=Health.WARN if is_failing else row.health, note=job.detail)
 
 
 def _with_worker_status(state: ScreenState) -> ScreenState:

@@ -1,6 +1,5 @@
 """Judges a scheduled job by its starts, its results, its duration and its output. No I/O."""
 
-import math
 import shlex
 from itertools import takewhile
 from typing import NamedTuple
@@ -20,7 +19,7 @@ from engine.work.log_lines import (
     lasting_error,
     reported_bytes,
 )
-from engine.work.model import START_GRACE_MS, JobReading, JobRun
+from engine.work.model import START_GRACE_MS, JobReading, JobRun, with_skips
 from engine.work.outputs import (
     MAX_RUN_MS,
     MAX_SIZES,
@@ -80,6 +79,9 @@ def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str 
     job = reading.job
     if reading.version not in (0, memory.version):  # The name may have passed to another entry.
         memory = JobMemory(version=reading.version, has_worked=memory.has_worked)
+    if not job.unit:  # A service manager never starts two runs at once.
+        job = replace(job, runs=tuple(with_skips(job.runs, memory.longest_ms)))
+        reading = replace(reading, job=job)
     outputs = (
         {} if reading.files is None else with_files(memory.outputs, job, reading.files, now_ms)
     )
@@ -117,14 +119,8 @@ def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str 
 
 
 def _ended(reading: JobReading) -> list[JobRun]:
-    """Return the ended runs, without the skipped ones and those that gave way to an earlier one."""
-    found, busy_ms = list[JobRun](), 0.0
-    for it in reading.job.runs:
-        gives_way = (it.ended_ms or it.started_ms) <= busy_ms and it.started_ms + SLACK_MS < busy_ms
-        if not (it.pid or it.is_skipped) and not (gives_way and it.failure and not it.lines):
-            found.append(it)
-        busy_ms = max(busy_ms, math.inf if it.pid else it.ended_ms * (not it.failure))
-    return found
+    """Return the ended runs, without the skipped ones."""
+    return [run for run in reading.job.runs if not (run.pid or run.is_skipped)]
 
 
 def _has_failed(run: JobRun) -> bool:
@@ -194,9 +190,9 @@ def _keeps_worker_alive(
     if is_stuck:
         return False
     has_ended_before = memory.has_worked or not job.runs[0].pid
-    return (
-        reading.starts_worker or not has_ended_before or 0 < 2 * job.period_ms < memory.longest_ms
-    )
+    # A job that always outlasts its period may be a worker, but not one that has stopped moving.
+    is_slow = 0 < 2 * job.period_ms < memory.longest_ms and now_ms - memory.activity[1] < IDLE_MS
+    return reading.starts_worker or not has_ended_before or is_slow
 
 
 def _failed(reading: JobReading) -> _Problem | None:
@@ -332,13 +328,14 @@ def _skipped(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem | 
 
 
 def _learned(reading: JobReading, memory: JobMemory, problem: _Problem | None) -> JobMemory:
-    runs = [run for run in takewhile(lambda it: not it.pid, reading.job.runs) if not run.is_skipped]
+    runs = _ended(reading)
     if problem is not None and problem.check is JOB_OUTPUT:
         runs = runs[: -problem.runs]
     good = [it for it in runs if not _has_failed(it)]
     # Without a status or any output, an earlier run may have had the present problem too.
     clean = [it for it in good if it.failure == "" or (it.lines and not error_in(it.lines))]
     proven = [it for it in clean if it.failure == "" or any(map(is_success, it.lines[-3:]))]
+    proven = [run for run in proven if not lasting_error(run.lines)]
     # A job that fails may have written a part of its file, so a file proves no success.
     written = [it.good_ms for it in memory.outputs.values() if it.is_regular]
     if problem is not None and problem.check is JOB_FAILED and problem.runs:

@@ -3,10 +3,12 @@
 Times are Unix milliseconds, and 0 means that a time is not known.
 """
 
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.core.integrations import ExtensionPoint
 
@@ -29,7 +31,25 @@ class JobRun(msgspec.Struct, frozen=True, kw_only=True):
     lines: tuple[str, ...] = ()
     """The end of its output."""
     is_skipped: bool = False
-    """Whether the scheduler reports that a condition has left the work out."""
+    """Whether a condition of its scheduler, or an earlier run, has left the work out."""
+
+
+def with_skips(runs: Iterable[JobRun], usual_ms: int = 0) -> Iterator[JobRun]:
+    """Mark the runs that ended while an earlier one was at work, whatever their status and output.
+
+    Among the runs whose end was not observed, one without a failure is taken to last ``usual_ms``.
+    """
+    busy_ms = guessed_ms = 0.0
+    for run in runs:
+        until_ms = busy_ms if run.ended_ms else max(busy_ms, guessed_ms)
+        # Ends are polled, so a short run may be seen to end a little after the one it gave way to.
+        gives_way = run.started_ms < until_ms and run.ended_ms <= until_ms + START_GRACE_MS
+        if run.is_skipped or (gives_way and not run.pid):
+            yield replace(run, is_skipped=True)
+        else:
+            busy_ms = max(busy_ms, math.inf if run.pid else run.ended_ms)
+            guessed_ms = 0 if run.ended_ms or run.failure else run.started_ms + usual_ms
+            yield run
 
 
 class ScheduledJob(msgspec.Struct, frozen=True, kw_only=True):

@@ -61,7 +61,8 @@ def with_files(
     known: Mapping[str, OutputSeries], job: ScheduledJob, files: Iterable[WrittenFile], now_ms: int
 ) -> dict[str, OutputSeries]:
     """Return the series after the new ones among ``files``."""
-    runs = [*(JobRun(started_ms=it) for it in job.earlier_ms), *job.runs]
+    runs = [JobRun(started_ms=it) for it in job.earlier_ms]
+    runs += (run for run in job.runs if not run.is_skipped)
     starts, found = [it.started_ms for it in runs], dict(known)
     for file in sorted(files):
         key = _DATE.sub("#", file.path)

@@ -290,11 +290,12 @@ def with_files(
         (it for it in new if it.count > MAX_FILES), key=lambda it: it.size_bytes, default=None
     )
     grown = min(shown[0].size_bytes, 3_600 * shown[0].growth_bytes_per_s)
+    is_minor = is_fast and 10 * shown[0].size_bytes < by_size[0].size_bytes
     if spool and spool.size_bytes > max(2 * grown, finding.limit // 240):
-        lead = _growing(spool)
-        # A file that was written at once shows no growth, but may be what has filled the disk.
-        if finding.check == FULL.id and _outweighs(by_size[0], spool):
-            lead = f"Largest file: {_file(by_size[0])}. {lead}"
+        lead, is_minor = _growing(spool), _outweighs(by_size[0], spool)
+    # A file that was written at once shows no growth, but may be what has filled the disk.
+    if finding.check == FULL.id and is_minor:
+        lead = f"Largest file: {_file(by_size[0])}. {lead}"
     details = tuple(map(_file, shown[:MAX_FILES]))
     return replace(finding, summary=f"{finding.summary} {lead}.", details=details)
 

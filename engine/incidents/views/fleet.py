@@ -15,7 +15,7 @@ from engine.core.lifecycle import (
 from engine.core.types import ServiceName
 from engine.incidents.views.check_facts import with_failed_check
 from engine.incidents.views.later_text import format_utc_time
-from engine.stream.service_status import BROKEN_SHARE, PROBES_FAIL, WARN_SHARE
+from engine.stream.service_status import BROKEN_SHARE, COMPLETED, PROBES_FAIL, WARN_SHARE
 from engine.stream.state import Health, LinkRow, ServiceRow
 from engine.summary.names import shared_name
 from engine.symptoms.clean_exits import has_quit, has_quit_unmissed
@@ -256,7 +256,7 @@ def _health(
     if problem:
         return problem
     if status is not None and _has_completed(status):
-        return Health.OK, _IDLE.get(status.exit, "completed")
+        return Health.OK, _IDLE.get(status.exit, COMPLETED)
     failing = (
         it for it in current_findings(window, ServiceName(name), now_ms) if it.is_of_one_replica
     )

@@ -88,6 +88,8 @@ class CronLog:
         runs = self.runs.pop(key, [])
         if all(abs(it.started_ms - at_ms) > 20_000 for it in runs):
             runs = sorted((*runs, JobRun(started_ms=at_ms, pid=pid)), key=lambda it: it.started_ms)
+        if runs[MAX_RUNS:] and (skipped := [run for run in runs[:-2] if run.is_skipped]):
+            runs.remove(skipped[0])
         # The oldest run that has not ended may be the one that blocks all others.
         hung = [it for it in runs[:-MAX_RUNS] if it.pid][:1]
         self.runs[key] = [*hung, *runs[-MAX_RUNS:]]

@@ -25,6 +25,7 @@ from engine.work.model import (
     JobDefinition,
     JobRun,
     ScheduledJob,
+    with_skips,
 )
 from engine.work.read.waits import started_ms
 from engine.work.scripts import program_of
@@ -147,10 +148,7 @@ class CronSource:
                 lines += ((at_ms, text) for of, at_ms, text in mail if of == key)
             for run in ended:
                 index = runs.index(run)
-                until_ms = min(
-                    (it.started_ms for it in runs[index + 1 :]), default=now_ms + SETTLE_MS
-                )
-                own = [text for at_ms, text in lines if run.started_ms <= at_ms < until_ms]
+                own = [text for at_ms, text in lines if _writer(runs, at_ms) is run]
                 logs_failures = (
                     daemon and daemon.log_level & 4 and daemon.started_ms < run.started_ms
                 )
@@ -163,6 +161,7 @@ class CronSource:
                     failure=run.failure or ("" if is_success else None),
                     lines=tuple(own[-MAX_RUN_LINES:]) or run.lines,
                 )
+            runs[:] = with_skips(runs) if ended else runs
 
     def _definition(self, name: str, entry: CronEntry, now_ms: int) -> JobDefinition:
         driver = entry if entry.line else self._driver(entry)
@@ -243,6 +242,14 @@ class CronSource:
 
 def _identity(entry: CronEntry) -> tuple[str, str]:
     return entry.schedule, run_key(entry.user, entry.command)
+
+
+def _writer(runs: Sequence[JobRun], at_ms: int) -> JobRun | None:
+    """Return the run that has written a line. A skipped run writes only as it starts."""
+    for run in reversed(runs):
+        if run.started_ms <= at_ms and (not run.is_skipped or at_ms < run.started_ms + SETTLE_MS):
+            return run
+    return None
 
 
 def _is_alive(run: JobRun) -> bool:

@@ -12,7 +12,14 @@ from engine.host.local import HOST
 from engine.host.units import TIMEOUT_S, commands, execution_context, properties_in
 from engine.integrations.systemd.packages import package_of
 from engine.integrations.systemd.selection import Package
-from engine.integrations.systemd.timers import RUN_FIELDS, Unit, runs_in, timer_job, with_last_run
+from engine.integrations.systemd.timers import (
+    RUN_FIELDS,
+    Unit,
+    runs_in,
+    timer_job,
+    with_ignored_status,
+    with_last_run,
+)
 from engine.integrations.systemd.walk_journal import journal_entries
 from engine.work.model import MAX_JOBS, JobDefinition, JobRun
 
@@ -25,7 +32,7 @@ _TIMER = (
 _SERVICE = (
     "Id,LoadState,ActiveState,SubState,Result,InvocationID,MainPID,ControlPID,InactiveExitTimestamp,"
     "InactiveEnterTimestamp,ConditionResult,ConditionTimestamp,ExecStart,User,WorkingDirectory,"
-    "Environment,EnvironmentFiles,StateDirectory"
+    "Environment,EnvironmentFiles,StateDirectory,ExecMainStatus"
 )
 _REWRITTEN = ("/run/systemd/generator", "/etc/systemd/system/timers.target.wants")
 
@@ -70,8 +77,11 @@ class TimerSource:
                 runs |= {key: it for key, it in runs_in(entries).items() if key not in older}
         self._runs[timer["Id"]] = (service, runs := with_last_run(runs, service))
         booted_ms = (clock.time_ns() - clock.monotonic_ns()) // 1_000_000
-        job = timer_job(timer, service, list(runs.values()), booted_ms, now_ms)
-        command = "; ".join(" ".join(words) for words, _ in commands(service, "ExecStart"))
+        started, judged = commands(service, "ExecStart"), list(runs.values())
+        if started and not started[-1][1]:
+            judged = with_ignored_status(judged, service)
+        job = timer_job(timer, service, judged, booted_ms, now_ms)
+        command = "; ".join(" ".join(words) for words, _ in started)
         with suppress(OSError):
             if not is_packaged:
                 context = execution_context(service)

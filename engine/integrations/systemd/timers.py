@@ -13,6 +13,7 @@ from statistics import median
 from msgspec.structs import replace
 
 from engine.integrations.systemd.state import GOOD_RESULTS
+from engine.work.log_lines import error_in
 from engine.work.model import MAX_RUN_LINES, MAX_RUNS, START_GRACE_MS, JobRun, ScheduledJob
 
 Unit = Mapping[str, str]
@@ -93,6 +94,18 @@ def with_last_run(runs: Mapping[str, JobRun], service: Unit) -> dict[str, JobRun
             pid=pid,
         )
     return dict(sorted(found.items(), key=lambda it: it[1].started_ms)[-MAX_RUNS:])
+
+
+def with_ignored_status(runs: Sequence[JobRun], service: Unit) -> list[JobRun]:
+    """Withdraw the successes of a unit whose command may fail (``ExecStart=-``).
+
+    Only the last run's status is known. A run with an error stays accepted, so that it only warns.
+    """
+    proven = runs[-1:] if service.get("ExecMainStatus") == "0" else ()
+    return [
+        run if run.failure or run in proven or error_in(run.lines) else replace(run, failure=None)
+        for run in runs
+    ]
 
 
 def timer_job(

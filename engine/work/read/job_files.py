@@ -19,7 +19,7 @@ from engine.host.processes import all_pids, name_of, open_files
 from engine.host.users import user_with_name
 from engine.walk.log_times import dated
 from engine.work.log_lines import last_messages, reports_work
-from engine.work.model import MAX_RUN_LINES, JobDefinition, JobLock, JobRun, WrittenFile
+from engine.work.model import MAX_RUN_LINES, JobDefinition, JobLock, WrittenFile
 from engine.work.outputs import SLACK_MS
 from engine.work.read.waits import started_ms
 from engine.work.scripts import (
@@ -33,6 +33,7 @@ from engine.work.scripts import (
 MAX_SCRIPT_BYTES, MAX_LOG_BYTES = 64 << 10, 16 << 10
 MAX_DIRECTORIES, MAX_ENTRIES, MAX_FILES = 8, 4_096, 128
 WORK_LINES = 10
+_TEST = re.compile(r"(?:^|[;&|(] *)(?:if|case|test|\[\[?) (?!-x )")
 _SOURCED = re.compile(r"(?m)(?:^|[;&] *)(?:\.|source) +(/[\w./-]+)")
 
 
@@ -55,6 +56,8 @@ class JobFiles:
         script = expanded("\n".join((*sourced, script)), variables)
         self.mentions = mentions_in(self._command, script, self._directory)
         self.condition = final_condition(self._command) or final_condition(script)
+        self.is_conditional = bool(final_condition(self._command) or _TEST.search(self._command))
+        """Whether the command may end without running its program."""
         commands = re.split(r"[\n;&|<>]", f"{self._command}\n{script}")
         workers = (worker_command(command.split()) for command in commands)
         self.worker = next((found for found in workers if found and not found.is_scheduler), None)
@@ -132,12 +135,12 @@ class JobFiles:
                 return log.at_ms if any(map(reports_work, lines[-WORK_LINES:])) else 0
         return 0
 
-    def output_of(self, run: JobRun, pattern: str, sizes: dict[str, int]) -> list[str]:
-        """Return what a run has logged. ``sizes`` has each log's size before it, and is updated."""
+    def output_of(self, since_ms: int, pattern: str, sizes: dict[str, int]) -> list[str]:
+        """Return what a run has logged since a time. ``sizes`` has each log's size then, and is updated."""
         if (log := self._newest_log(pattern)) is None:
             return []
         before, sizes[pattern] = sizes.get(pattern, 0), log.size
-        if log.at_ms + SLACK_MS < run.started_ms:
+        if log.at_ms + SLACK_MS < since_ms:
             return []
         is_appended = before < log.size and not re.search(
             rf"(?<!>)> ?{re.escape(pattern)}", self._command
@@ -148,7 +151,7 @@ class JobFiles:
             lines = text.splitlines()[-MAX_RUN_LINES:]
             if before:
                 return lines
-            span_s = (log.at_ms - run.started_ms + SLACK_MS) / 1_000
+            span_s = (log.at_ms - since_ms + SLACK_MS) / 1_000
             return last_messages([it.text for it in dated(lines, 0, span_s)])
         return []
 

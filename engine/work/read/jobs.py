@@ -98,10 +98,18 @@ class JobReader:
                     due.append((it, known, own := JobFiles(it)))
                     known.files, known.logs = own, own.mentions.logs
         writers = Counter(log for it in self._known.values() for log in it.logs)
+        certain = {
+            (it.files.program, it.files.mentions.paths)
+            for it in self._known.values()
+            if it.files and not it.files.is_conditional
+        }
         for it, known, own in due:
             known.own_logs = tuple(log for log in known.logs if writers[log] == 1)
             with suppress(OSError, ValueError):
                 known.reading = _with_files(it, known, own, now_ms)
+            if own.is_conditional and (own.program, own.mentions.paths) in certain:
+                # The files may all be those of the entry that always runs the same script.
+                known.reading = replace(known.reading, files=None, lock=None)
 
     def _current(
         self, definition: JobDefinition, services: Sequence[ServiceTarget], now_ms: int
@@ -142,14 +150,15 @@ def _with_files(
     # A service manager reports such a defect itself, and may use another root directory.
     defect = "" if job.unit else own.defect()
     ended = [it for it in job.runs if not it.pid]
-    if ended and ended[-1].started_ms not in known.results:
-        lines = (
-            at for it in known.own_logs for at in own.output_of(ended[-1], it, known.log_sizes)
-        )
-        is_recent = now_ms - ended[-1].started_ms < MIN_OVERRUN_MS and bool(known.results)
-        known.results[ended[-1].started_ms] = (tuple(lines), defect * is_recent)
-    starts = {it.started_ms for it in ended}
-    known.results = {at: it for at, it in known.results.items() if at in starts}
+    if new := [run for run in ended if run.started_ms not in known.results]:
+        # A long run ends after the later ones that gave way to it, and gets the lines since then.
+        worked = [run for run in new if known.results and not run.is_skipped]
+        last = (worked or new)[-1]
+        since_ms = max([last.started_ms, *(run.ended_ms for run in ended if run not in new)])
+        lines = (at for it in known.own_logs for at in own.output_of(since_ms, it, known.log_sizes))
+        is_recent = now_ms - last.started_ms < MIN_OVERRUN_MS and bool(known.results)
+        known.results[last.started_ms] = (tuple(lines), defect * is_recent)
+    known.results = {run.started_ms: known.results.get(run.started_ms, ((), "")) for run in ended}
     return JobReading(
         job=replace(
             job, runs=tuple(_completed(it, known, is_judged=bool(job.unit)) for it in job.runs)

@@ -275,3 +275,10 @@ def test_the_harmless_level_of_a_disk_outlasts_a_restart(tmp_path, monkeypatch):
 def test_a_service_is_not_restarted_because_another_has_filled_the_host():
     usages = range(1_100, 1_300, 2)
     assert not is_ever_critical(Forecaster(), usages, others=lambda at: 8_690 * (at > 90))
+
+
+def test_a_small_growing_log_does_not_hide_the_file_that_has_filled_the_disk():
+    full = replace(filling("/var/log", 80), check=FULL.id, limit=500 << 20)
+    core, log = FileUsage("/var/log/core", 200 << 20), FileUsage("/var/log/a.log", 1 << 20, 900)
+    assert "Largest file: /var/log/core" in with_files(full, [core, log]).summary
+    assert "Largest" not in with_files(full, [core, replace(log, size_bytes=90 << 20)]).summary

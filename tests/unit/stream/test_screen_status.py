@@ -350,3 +350,21 @@ def test_a_chart_leaves_out_the_neighbouring_incidents():
     brief = IncidentBrief("", previous_ended_ms=T - 15_000, next_began_ms=T + 35_000)
     fitted = incident_trend(trend, replace(INCIDENT, closed_ms=T + 20_000), brief)
     assert (len(fitted.latency_ms), fitted.end_ms) == (4, T + 30_000)
+
+
+@pytest.mark.parametrize(
+    ("job", "health", "note"),
+    [
+        (Health.OK, Health.OK, "completed"),
+        (Health.UNKNOWN, Health.OK, "its result"),
+        (Health.BROKEN, Health.WARN, "its result"),
+    ],
+)
+def test_a_service_has_completed_only_if_its_job_has_succeeded(
+    job: Health, health: Health, note: str
+) -> None:
+    services = {"sync": replace(DB, name="sync", note="completed")}
+    work = {"sync": WorkRow("sync", "job", job, detail="its result", service="sync")}
+    state = with_service_status(replace(CALM, services=services, work=work))
+    assert (state.services["sync"].health, state.services["sync"].note) == (health, note)
+    assert with_service_status(state) == state

@@ -289,10 +289,41 @@ def test_unrecognised_output_is_no_success():
     assert Backup(0).run(lines=("Is borg on the server?",)).health.state is Availability.UNKNOWN
 
 
-def test_runs_that_give_way_to_a_long_one_have_not_failed():
+@pytest.mark.parametrize("failure", ["exit code 1", "", None])
+@pytest.mark.parametrize("lines", [(), ("part 7 copied",), ("ERROR: already running",)])
+def test_runs_that_give_way_to_a_long_one_have_not_failed(failure, lines):
     job = Backup()
     job.run(pid=5)
-    assert job.run(failure="exit code 1").finding is None
+    assert job.run(failure=failure, lines=lines).finding is None
+
+
+def test_runs_that_gave_way_before_the_monitor_started_have_not_failed():
+    job = Backup(0)
+    job.memory = JobMemory(has_worked=True, longest_ms=4 * HOUR)
+    found = []
+    for failure in ("", *["exit code 1"] * 5):
+        job.now += HOUR
+        job.job = replace(
+            job.job, runs=(*job.job.runs, JobRun(started_ms=job.now, failure=failure))
+        )
+        found.append(outcome(job.judge()))
+    assert found == [None] * 4 + [("job.failed", WARNING), ("job.failed", CRITICAL)]
+
+
+def test_a_slow_job_that_hangs_with_its_lock_pages():
+    job = Backup()
+    job.job = replace(job.job, period_ms=60_000)
+    job.memory = replace(job.memory, longest_ms=250_000)
+    job.run(pid=7)
+    job.run(failure="exit code 1")
+    assert job.judge(activity=1).finding is None
+    assert job.judge(HOUR, activity=2).finding is None
+    assert outcome(job.judge(2 * HOUR, activity=2)) == ("job.unfinished", CRITICAL)
+
+
+def test_an_accepted_run_with_an_error_is_no_success():
+    job, lines = Backup(0), ("scp: cannot stat 'a': No such file or directory",)
+    assert {job.run(failure="", lines=lines).health.succeeded_ms for _ in range(4)} == {0}
 
 
 @pytest.mark.parametrize("size", [400, None])

@@ -4,7 +4,8 @@ import pytest
 
 from engine.core.lifecycle import OrchestratorPhase
 from engine.integrations.systemd.state import state_from_systemd
-from engine.integrations.systemd.timers import runs_in, with_last_run
+from engine.integrations.systemd.timers import runs_in, with_ignored_status, with_last_run
+from engine.work.model import JobRun
 
 MANAGER = {"_PID": "1", "INVOCATION_ID": "a"}
 EXIT = {"EXIT_CODE": "exited", "EXIT_STATUS": "24"}
@@ -46,3 +47,16 @@ def test_a_server_that_its_condition_skips_is_stopped_on_purpose():
     shown = {"ActiveState": "inactive", "InvocationID": "a", "Result": "exec-condition"}
 
     assert state_from_systemd("a.service", shown, 0).on_purpose
+
+
+@pytest.mark.parametrize(("status", "last"), [("0", ""), ("1", None)])
+def test_an_ignored_status_proves_no_success(status, last):
+    runs = [
+        JobRun(started_ms=1, failure=""),
+        JobRun(started_ms=2, failure="timeout"),
+        JobRun(started_ms=3, failure=""),
+    ]
+
+    judged = with_ignored_status(runs, {"ExecMainStatus": status})
+
+    assert [run.failure for run in judged] == [None, "timeout", last]
