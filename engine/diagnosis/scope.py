@@ -258,15 +258,21 @@ def joined_services(
 
 
 def is_apart_from_users(
-    incident: IncidentLifecycleState, manifest: Manifest, probed: Iterable[str]
+    incident: IncidentLifecycleState, machine: IncidentStateMachine, probed: Iterable[str]
 ) -> bool:
-    """Check whether ``incident`` is about services to which no known call of users leads.
+    """Check whether ``incident`` is about a job or services to which no known call of users leads.
 
     Such an incident has no user impact, even if users fail while it is open. ``probed`` holds the
     services that the probes request.
     """
-    entries = {*entry_services(manifest), *probed}
-    if not (entries and manifest.call) or manifest.spec(incident.subject) is None:
+    manifest = machine.manifest
+    entries, spec = {*entry_services(manifest), *probed}, manifest.spec(incident.subject)
+    if spec is None:
+        # A machine's finding, such as that of a cron job, affects users only if it is a cause.
+        has_cause = causes_of(incident) or incident_cause(machine, incident).finding is not None
+        is_linked = has_cause or joined_subjects(incident, machine)
+        return is_about_findings(incident) and not (is_linked or is_user_facing(incident, manifest))
+    if not (entries and (manifest.call or spec.job)):
         return False
     own = _with_callers(initial_services(incident, manifest) | causes_of(incident), manifest)
     return entries.isdisjoint(own) and not is_user_facing(incident, manifest)

@@ -23,7 +23,7 @@ from engine.incidents.postmortem import impact
 from engine.incidents.postmortem.action_items import derive_action_items
 from engine.incidents.postmortem.change_blocks import undo_items
 from engine.incidents.postmortem.collector import IncidentCollector
-from engine.incidents.postmortem.final_summary import build_final_summary
+from engine.incidents.postmortem.final_summary import build_final_summary, has_no_users
 from engine.incidents.postmortem.model import (
     CertificateRecord,
     EarlierIncident,
@@ -207,6 +207,8 @@ def _impact(
         gathered.traffic.extended(bad, gathered.closed_ms, gathered.council.genesis.f),
     )
     by_access_log = bad != probed
+    if bad and not by_access_log and has_no_users(gathered, seen):
+        return Impact(signs=tuple(signs[:MAX_ANOMALIES]))  # The probes saw another outage.
     if before:
         # Failures before this incident opened belong to the earlier incident.
         bad = tuple(

@@ -85,15 +85,15 @@ def _user_impact(
     if counted is not None:
         return counted
     counted = _impact_from_history(gathered, seen, began_ms)
-    is_shared = bool(gathered.before or gathered.meanwhile) or _has_no_users(gathered, seen)
+    is_shared = bool(gathered.before or gathered.meanwhile) or has_no_users(gathered, seen)
     return counted if counted.permille >= MIN_IMPACT_PERMILLE and not is_shared else UserImpact()
 
 
-def _has_no_users(gathered: IncidentCollector, seen: Sequence[ScreenState]) -> bool:
+def has_no_users(gathered: IncidentCollector, seen: Sequence[ScreenState]) -> bool:
     """Check whether no request of users leads to the incident's services."""
     assert gathered.incident is not None, "a summary needs an incident that is in the ledger"
     probed = {row.callee for state in seen for row in state.links.values() if row.health}
-    return is_apart_from_users(gathered.incident, gathered.council.manifest, probed)
+    return is_apart_from_users(gathered.incident, gathered.council, probed)
 
 
 def _with_logged_requests(
@@ -101,7 +101,7 @@ def _with_logged_requests(
 ) -> UserImpact:
     """Add what access logs show so far to an open incident, whose requests the ledger does not count yet."""
     is_shared = not felt.subject and (gathered.before or gathered.meanwhile)
-    if gathered.closed_ms or felt.failed or is_shared or _has_no_users(gathered, seen):
+    if gathered.closed_ms or felt.failed or is_shared or has_no_users(gathered, seen):
         return felt
     failed, asked = estimate_logged_requests(it for it in seen if it.at_ms >= gathered.opened_ms)
     has_probe_failed = bool(felt.subject) and not felt.is_kept

@@ -310,7 +310,7 @@ def _is_shared(
     incident: IncidentLifecycleState, council: IncidentStateMachine, feelings: ImpactTracker | None
 ) -> bool:
     """Check whether the user impact may have another cause, such as another open incident."""
-    if is_apart_from_users(incident, council.manifest, feelings.probed if feelings else ()):
+    if is_apart_from_users(incident, council, feelings.probed if feelings else ()):
         return True
     others = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
     is_about_users = incident.subject == council.manifest.objective.subject

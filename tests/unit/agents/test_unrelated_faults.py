@@ -69,9 +69,7 @@ def test_two_faults_are_two_incidents_and_only_one_affects_users() -> None:
     site.fail_users()
     site.run(45, step_s=3)
     apart = {
-        it.last_diagnosis.hypotheses[0].service: is_apart_from_users(
-            it, site.council.manifest, [PROXY]
-        )
+        it.last_diagnosis.hypotheses[0].service: is_apart_from_users(it, site.council, [PROXY])
         for it in site.incidents
         if it.last_diagnosis is not None
     }

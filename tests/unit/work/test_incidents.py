@@ -4,8 +4,11 @@ from engine.checks.host.disks import FILLING as DISK_FILLING
 from engine.checks.model import CheckedObject
 from engine.checks.work import JOB_FAILED, JOB_OUTPUT
 from engine.incidents.views.current_failures import current_failures
+from engine.incidents.views.summaries import open_incident_summary
+from engine.stream.state import Health, LinkRow, ScreenState
 from engine.summary.builder import build_summary
 from engine.summary.formatting import headline
+from engine.summary.impact import ImpactTracker
 from tests.unit.agents.checked_site import CHECKS, FILLING, Site
 from tests.unit.agents.test_host_fixes import LOGS, VAR
 
@@ -63,3 +66,23 @@ def test_a_second_filling_disk_is_a_new_failure_of_its_machine():
     )
     assert failure.is_confirmed
     assert ("/var/cache" in headline(summary), "/var/spool" in failure.statement) == (True, True)
+
+
+def test_an_outage_gets_its_own_incident_and_is_no_impact_of_the_job():
+    site, tracker = site_with_failing_backup(), ImpactTracker()
+    (job,) = site.incidents
+    site.fail_users()
+    for second in range(20):
+        probe = LinkRow("users", "proxy", 1.0, 1.0, 0.0, health=Health.BROKEN, since_ms=site.now_ms)
+        state = ScreenState(at_ms=site.now_ms + 1_000 * second, links={"users>proxy": probe})
+        tracker.see(state, [job.key])
+    site.run(40, step_s=2)
+    assert len(site.council.open_incidents) == 2
+    site.probe_failure = ""
+    site.run(160, step_s=4)
+    assert list(site.council.open_incidents) == [job]
+
+    summary = open_incident_summary(job, site.council, site.windows[0], {}, tracker, site.now_ms)
+
+    assert not summary.felt.subject
+    assert "request" not in headline(summary)
