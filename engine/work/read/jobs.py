@@ -16,7 +16,15 @@ from engine.host import clock
 from engine.host.readings import reading
 from engine.walk.errors import MAX_LINE_CHARS
 from engine.work.jobs import MIN_OVERRUN_MS
-from engine.work.model import JOB_SOURCES, MAX_JOBS, JobDefinition, JobReading, JobRun, ScheduledJob
+from engine.work.model import (
+    JOB_SOURCES,
+    MAX_JOBS,
+    JobDefinition,
+    JobReading,
+    JobRun,
+    ScheduledJob,
+    WrittenFile,
+)
 from engine.work.read.job_files import JobFiles
 from engine.work.read.waits import activity_of, read_wait
 
@@ -98,18 +106,19 @@ class JobReader:
                     due.append((it, known, own := JobFiles(it)))
                     known.files, known.logs = own, own.mentions.logs
         writers = Counter(log for it in self._known.values() for log in it.logs)
-        certain = {
-            (it.files.program, it.files.mentions.paths)
-            for it in self._known.values()
-            if it.files and not it.files.is_conditional
-        }
         for it, known, own in due:
             known.own_logs = tuple(log for log in known.logs if writers[log] == 1)
             with suppress(OSError, ValueError):
                 known.reading = _with_files(it, known, own, now_ms)
-            if own.is_conditional and (own.program, own.mentions.paths) in certain:
-                # The files may all be those of the entry that always runs the same script.
-                known.reading = replace(known.reading, files=None, lock=None)
+                if own.is_conditional and self._has_twin(own, known.reading.files or ()):
+                    known.reading = replace(known.reading, files=None, lock=None)
+
+    def _has_twin(self, own: JobFiles, written: Sequence[WrittenFile]) -> bool:
+        """Check whether a job that always runs the same program accounts for all these files."""
+        others = (known.files for known in self._known.values() if known.files)
+        twins = (job for job in others if job.program == own.program and not job.is_conditional)
+        paths = {file.path for file in written}
+        return any(paths <= {file.path for file in job.outputs() or ()} for job in twins)
 
     def _current(
         self, definition: JobDefinition, services: Sequence[ServiceTarget], now_ms: int
