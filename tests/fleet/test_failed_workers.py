@@ -1,21 +1,20 @@
 """``inspect`` explains dead and failing workers under a real systemd, and ignores harmless exits."""
 
 import json
-import os
 import sys
 import time
 from pathlib import Path
 
 import pytest
 
-from tests.fleet.systemd_machine import systemd_machine
+from tests.fleet.systemd_machine import needs_systemd, systemd_machine
 
 MAIN = Path(__file__).parents[2] / "main.py"
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.orchestrator,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(bool(os.geteuid()), reason="needs root"),
+    *needs_systemd(),
 ]
 SETUP = r"""
 ip link set lo up; cd /etc/systemd/system; mkdir -m 700 /srv/private

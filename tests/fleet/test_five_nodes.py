@@ -24,6 +24,7 @@ pytestmark = [
     pytest.mark.orchestrator,
     pytest.mark.timeout(900),
     pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces take root"),
+    pytest.mark.programs("ip"),
 ]
 HUB = f"ich{os.getpid()}"
 

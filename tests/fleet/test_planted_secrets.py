@@ -88,7 +88,8 @@ async def web_pages(site: Site) -> dict[str, str]:
     base, token = re.findall(r"(http\S+/)login\?token=(\S+)", await site.run("web"))[0]
     async with aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser:
         origin = {"Origin": base.rstrip("/")}
-        await browser.post(f"{base}login", data={"token": token}, headers=origin)
+        home = await browser.post(f"{base}login", data={"token": token}, headers=origin)
+        base = str(home.url)
         return {
             f"/{it}": await (await browser.get(base + it, raise_for_status=True)).text()
             for it in ("", "incident?id=1", "service?name=orders", "history")
