@@ -74,7 +74,7 @@ _SECRET = re.compile(r"(?:pass(?:word|wd)?|secret|token|key)$")
 _DELETES_DATA = re.compile(
     r"^(?!.*(?:cache|session|token|cookie|dns|conn|alive|idle)).*?(?<![a-z])"
     r"(?:retention|retain|keep|expir\w*|ttl|age|days?|weeks?|months?|years?|history|quota|backups?|copies"
-    r"|rotat\w*|prun\w*|purge|clean\w*|delete|drop|remove|evict\w*|reset|wipe|truncate|seed|dry_?run)(?![a-z])"
+    r"|rotate|rotation|prun\w*|purge|clean\w*|delete|drop|remove|evict\w*|reset|wipe|truncate|seed|dry_?run)(?![a-z])"
 )
 """A period, a count or a switch by which a service may delete what it has stored."""
 _SELECTS_BEHAVIOUR = re.compile(

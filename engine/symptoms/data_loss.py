@@ -12,6 +12,7 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.symptoms.call_graph import callees_of
+from engine.telemetry.samples import USERS
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.topology.health import WorkKind
 from engine.work.brokers import MESSAGE_BROKER_PORTS
@@ -69,7 +70,8 @@ def _may_take_unseen_jobs(service: ServiceName, fault: FaultKind, window: Slidin
         fault in (FaultKind.LEAK, FaultKind.USED_UP),
         bool(callees_of(service, window)),
     )
-    if manifest.is_server(service) or any(service in (site.proxy, *site.callees) for site in sites):
+    has_site = any(service in (site.proxy, *site.callees) for site in sites)
+    if has_site or manifest.is_server(service) or (USERS, service) in window.links:
         # A worker can have a health check or a route too.
         return may_be_job and has_source and not _has_counted_requests(service, window)
     # Nothing is known to send it requests, so what it holds or waits for may belong to a job.

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.programs import installed
 from tests.until import wait_until
 
 CGROUPS = Path("/sys/fs/cgroup")
@@ -95,7 +96,8 @@ def _removed(group: Path) -> bool:
 def tool_inside(init: int, tool: str, folder: Path, user: str = "root") -> None:
     """Write a wrapper into ``folder`` that runs ``tool`` in the namespaces of ``init``."""
     path, real = folder / tool, shutil.which(tool, path="/usr/sbin:/usr/bin:/sbin:/bin")
+    runuser = installed("runuser")  # The restricted PATH does not exist in those namespaces.
     path.write_text(
-        f'#!/bin/sh\nexec nsenter --target {init} --all -- runuser -u {user} -- {real} "$@"\n'
+        f'#!/bin/sh\nexec nsenter --target {init} --all -- {runuser} -u {user} -- {real} "$@"\n'
     )
     path.chmod(0o755)

@@ -27,7 +27,7 @@ async def exit_if_stalled(*, spares_start: bool = False) -> None:
 
 
 async def feed_watchdog() -> None:
-    """Send keep-alives until cancelled, if this process's unit has ``WatchdogSec=`` (sd_notify(3))."""
+    """Send heartbeats until cancelled, if this process's unit has ``WatchdogSec=`` (sd_notify(3))."""
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address or os.environ.get("WATCHDOG_PID") != str(os.getpid()):
         return
