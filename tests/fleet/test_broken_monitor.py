@@ -113,9 +113,14 @@ class Server:
 
     def overwrite(self, *files: str) -> None:
         """Replace all but the first page of SQLite files with random bytes."""
+        # Without a checkpoint, a young file has only its first page, and stays valid.
+        checkpoint = (
+            "import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute('PRAGMA wal_checkpoint')"
+        )
         for file in files:
             self.shell(f"""
-                test -s {DATA}/{file}; rm -f {DATA}/{file}-wal {DATA}/{file}-shm
+                test -s {DATA}/{file}; {sys.executable} -c "{checkpoint}" {DATA}/{file}
+                rm -f {DATA}/{file}-wal {DATA}/{file}-shm
                 dd if=/dev/urandom of={DATA}/{file} bs=4096 seek=1 count=64 conv=notrunc 2>&1
             """)
 

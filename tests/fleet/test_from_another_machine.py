@@ -19,8 +19,6 @@ from tests.until import until
 
 pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow, pytest.mark.timeout(300)]
 
-ASK = '\n[automation]\nlow = "ask"\nmedium = "ask"\nhigh = "ask"\n'
-
 
 class Machine:
     """An operator's own machine, which has only the files created on it."""
@@ -46,8 +44,8 @@ class Machine:
 @pytest.fixture
 def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OwnFleet]:
     fleet = OwnFleet(tmp_path_factory.mktemp("own"))
-    with (fleet.folder / "tickets.toml").open("a") as settings:
-        settings.write(ASK)
+    settings = fleet.folder / "tickets.toml"
+    settings.write_text(settings.read_text().replace('low = "auto"', 'low = "ask"'))
     try:
         fleet.start()
         yield fleet
