@@ -10,7 +10,7 @@ pytestmark = [
     pytest.mark.fleet,
     pytest.mark.timeout(600),
     pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root"),
-    pytest.mark.programs("nginx", "ip", "unshare"),
+    pytest.mark.programs("nginx", "ip", "mount", "unshare"),
 ]
 
 
