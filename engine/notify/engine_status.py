@@ -419,6 +419,8 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """The services other than jobs and muted ones."""
     is_assumed: bool = False
     """Whether the notifier has made up this status because no engine has reported its incidents. It resolves nothing."""
+    failing_checks: tuple[tuple[str, str, str], ...] = ()
+    """The node, the service or "", and the id of each check that cannot run. Its warnings stay open."""
     is_catching_up: bool = False
     """Whether the engine is still applying old entries, so that its incidents may have ended long ago."""
 

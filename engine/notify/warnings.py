@@ -4,7 +4,7 @@ Warnings that arise together share one notification. It is sent once, and closed
 warnings have stayed away for a while. Its text never changes in between.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
@@ -77,17 +77,25 @@ class WarningGrouper(msgspec.Struct, omit_defaults=True):
         """
         active = {it.key: it for it in situation.warnings}
         if not (situation.entries_missing or situation.blind):
-            self._clear({*active, *self._with_another_key(situation.warnings)}, now_ms)
+            self._clear({*active, *self._not_known_to_end(situation)}, now_ms)
         self._open(active, situation.cluster, now_ms)
         self.groups = [it for it in self.groups if _is_kept(it, now_ms, standing)]
         return [_message(it, situation.fleet) for it in self.groups]
 
-    def _with_another_key(self, warnings: Iterable[ActiveWarning]) -> Iterator[str]:
-        """Yield the keys of the jobs' warnings that go on. A key changes when its job joins or leaves the fleet."""
-        active = {(it.finding.check, it.finding.node, it.finding.object) for it in warnings}
+    def _not_known_to_end(self, situation: EngineStatusReport) -> Iterator[str]:
+        """Yield the keys of the warnings whose check cannot run, and of those that go on under another key.
+
+        A key changes when its job joins or leaves the fleet.
+        """
+        findings = (warning.finding for warning in situation.warnings)
+        active = {(found.check, found.node, found.object) for found in findings}
+        failing = set(situation.failing_checks)
         for group in self.groups:
             for key, found in group.findings.items():
-                if found.object.kind == "job" and (found.check, found.node, found.object) in active:
+                identity = (found.check, found.node, found.object)
+                checks = ((found.node, service, found.check) for service in ("", found.service))
+                is_renamed = found.object.kind == "job" and identity in active
+                if is_renamed or not failing.isdisjoint(checks):
                     yield key
 
     def _clear(self, active: Collection[str], now_ms: int) -> None:

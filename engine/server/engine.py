@@ -887,6 +887,7 @@ class Engine:
                     is_catching_up=self._follower.is_catching_up,
                     away=unexplained(self._places.silent(), self._council, self._clock.unix_ms()),
                     warnings=mutes.in_warnings(warnings),
+                    failing_checks=self._window.checks.failing_checks(),
                     fleet_notices=self._fleet_notices.recent(self._clock.unix_ms()),
                     services=watched_services(self._shown, self._window, local, now_ms),
                 )

@@ -279,6 +279,16 @@ class CheckResults:
         """The background work in each machine's last report, however old that is."""
         return [it for _, report in self._reports.values() for it in report.work]
 
+    def failing_checks(self) -> tuple[tuple[str, str, str], ...]:
+        """Return the node, the service or "", and the id of each check that has run before, but cannot now."""
+        return tuple(
+            (node, collector.service, check)
+            for node, (_, report) in self._reports.items()
+            for collector in report.collectors
+            if collector.error and collector.ran_ms
+            for check in collector.checks
+        )
+
     def last_report(self, node: str) -> CheckReport | None:
         """Return a machine's last report, however old that is."""
         return self._reports[node][1] if node in self._reports else None

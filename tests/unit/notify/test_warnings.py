@@ -109,3 +109,15 @@ async def test_a_status_that_has_become_old_clears_no_warning(tmp_path: Path) ->
 
         types = [event["type"] for event in it.office.webhook.events.values()]
         assert [kind for kind in types if kind.startswith("warning")] == ["warning.opened"]
+
+
+def test_a_warning_is_not_cleared_while_its_check_cannot_run() -> None:
+    grouper = WarningGrouper()
+    play(grouper, 10, 100, warning())
+    failing = EngineStatusReport(1, "shop", "00", 0, failing_checks=(("", "", "disk.filling"),))
+
+    for at_s in range(100, 4_000, 10):
+        (message,) = grouper.step(failing, at_s * 1_000)
+
+    assert message.stage is NotificationStage.WARNING
+    assert play(grouper, 4_000, 4_200)[-1][1] is NotificationStage.OVER
