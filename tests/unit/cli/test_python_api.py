@@ -102,7 +102,7 @@ def test_the_page_lists_exactly_the_public_names() -> None:
 
     assert sorted(first_column("name")) == sorted(api.__all__)
     assert {name for name in defined if not name.startswith("_")} <= set(api.__all__)
-    assert "Every name added from now on is internal unless this page lists it." in PAGE
+    assert "Every name that this page does not list is internal." in PAGE
 
 
 @pytest.mark.parametrize(
