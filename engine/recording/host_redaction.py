@@ -1,6 +1,7 @@
 """Applies the redactor to a machine's recorded answers. No I/O.
 
-A log is masked as on a screen, and keeps only the free text that the inspection has quoted. Of settings, variables and commands, a recording keeps what a diff
+A log is masked as on a screen, and keeps only the free text that the inspection has quoted.
+Of settings, variables and commands, a recording keeps what a diff
 would show, and the names that the inspection has used. Unlike a diff it must still parse, so only
 the value itself is replaced, and not the rest of its line. It is also replaced wherever else it appears.
 """

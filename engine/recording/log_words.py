@@ -12,7 +12,7 @@ from engine.core.redaction.prose import is_technical, without_free_text
 _WORD = re.compile(r"(?<![^\W_])(?<!\\)[^\W\d_]{3,}+(?![^\W_])")
 _AFTER_FIELD_NAME = re.compile(r'\w*(?:=|\\*":)')
 _DATE_WORD = re.compile(
-    r"(?i)jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec|mon|tue|wed|thu|fri|sat|sun|gmt|utc|[a-z]{1,2}[sd]t|[cew]et"
+    r"Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun|GMT|UTC|[A-Z]{1,2}[SD]T|[CEW]ET"
 )
 
 

@@ -51,7 +51,7 @@ def test_a_secret_or_a_personal_value_in_a_log(marked: str) -> None:
     [("log.part", "§"), ("log.part", '{"msg": "§"}'), ("test.program", '{"MESSAGE": "§"}')],
 )
 def test_free_text_stays_only_if_the_screen_has_quoted_it(reading: str, form: str) -> None:
-    line = "Cannot ship to Jürgen Okafor in Leeds: no such table: reviews"
+    line = "Cannot ship to Jürgen Jost Okafor in Leeds: no such table: reviews"
     host = HostRecording(
         Instant(0, 0), [StoredAnswer("", reading, ["/f"], 0, to_json(form.replace("§", line)))]
     )
@@ -59,5 +59,5 @@ def test_free_text_stays_only_if_the_screen_has_quoted_it(reading: str, form: st
     hidden, quoted = (str(HostRedactor(shown=it).recording(host).answers) for it in ("", line))
 
     assert "no such table: reviews" in hidden
-    assert not re.search("rgen|Okafor|Leeds", hidden)
+    assert not re.search("rgen|Jost|Okafor|Leeds", hidden)
     assert "Okafor in Leeds" in quoted
