@@ -22,6 +22,7 @@ from typing import Any
 
 from lab.aws_emulator.addresses import TaskAddresses
 from lab.aws_emulator.spawner import SpawnRequest, spawn
+from lab.aws_emulator.task_processes import pids_in
 
 __all__ = ["DockerNotFound", "Launcher", "ProcessContainer", "UnknownImage"]
 
@@ -134,6 +135,10 @@ class ProcessContainer:
                 raise RuntimeError(f"{self.name} is running")
             self._signal(signal.SIGKILL)
             self.process.wait()
+        # As in a container, nothing outlives the main process, not even in a session of its own.
+        for pid in pids_in(self.folder):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
         self.forget(self.id)
 
     def logs(

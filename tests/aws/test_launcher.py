@@ -1,5 +1,6 @@
 """The task launcher in isolation: images, mount points and cleanup of exited tasks."""
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,9 @@ from lab.aws_emulator.launcher import (
     Volumes,
     image_entrypoint,
 )
+from lab.aws_emulator.task_processes import pids_in
 from lab.aws_emulator.volumes import volume_directory
+from tests.until import wait_until
 
 
 def test_an_image_is_known_by_its_repository_whatever_its_tag() -> None:
@@ -129,3 +132,17 @@ def test_a_crash_loop_keeps_a_bounded_number_of_containers(
 def test_a_missing_program_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="no-such-program"):
         Launcher(tmp_path, TaskAddresses(4566)).run("shell", ["no-such-program"])
+
+
+def test_a_process_in_a_session_of_its_own_ends_with_its_container(tmp_path: Path) -> None:
+    orphan = (
+        "import subprocess, sys;"
+        "subprocess.Popen([sys.executable, '-c', 'import time; time.sleep(600)'], start_new_session=True)"
+    )
+    launcher = Launcher(tmp_path, TaskAddresses(4566))
+    launcher.run("shell", [sys.executable, "-c", orphan]).wait()
+    assert pids_in(tmp_path)
+
+    launcher.end_all()
+
+    wait_until(lambda: not pids_in(tmp_path), 30)
