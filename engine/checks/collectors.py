@@ -46,7 +46,7 @@ def machine_collectors(
     state_dir = synthetic.state_dir if synthetic else None
     if config.host:
         yield from host_collectors(config.expendable, state_dir)
-    yield from datastore_collectors(services, config.datastore, credentials_dir)
+    yield from datastore_collectors(services, config.datastore, credentials_dir, state_dir)
     yield from synthetic_collectors(services, config, synthetic or SyntheticInputs())
     yield from map(PluginCollector, config.command)
     access_logs = TrafficCollector(config.traffic, traffic, state_dir)

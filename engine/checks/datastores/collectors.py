@@ -11,6 +11,7 @@ from engine.checks.collector import (
     ServiceTarget,
 )
 from engine.checks.datastores.connections import CONNECTIONS
+from engine.checks.datastores.read.base import StoreCollector
 from engine.checks.datastores.read.credentials import load_account
 from engine.checks.datastores.read.driver import DRIVERS, driver_of
 from engine.checks.datastores.read.processes import find_server
@@ -21,6 +22,7 @@ def datastore_collectors(
     services: Sequence[ServiceTarget],
     settings: Mapping[str, DatastoreConfig],
     credentials_dir: Path | None,
+    state_dir: Path | None = None,
 ) -> list[Collector]:
     """Return the collectors for all stores that run as a service or that the settings name.
 
@@ -35,6 +37,9 @@ def datastore_collectors(
             collectors += [_OtherReplicas(name)] if name in replicated else []
         elif name in settings:
             collectors.append(_UnknownStore(name))
+    for it in collectors:
+        if isinstance(it, StoreCollector):
+            it.keep_baselines_in(state_dir)
     return collectors
 
 

@@ -76,6 +76,16 @@ class LatencyHistory:
         """The median of the last readings, which ignores a single outlier."""
         return int(median_low(self._recent))
 
+    @property
+    def baseline_ms(self) -> float | None:
+        """The usual time, once it has been learned."""
+        return self.usual_ms if len(self._usual) >= MIN_SAMPLES else None
+
+    def restore(self, baseline_ms: float | None) -> None:
+        """Continue with the baseline of an earlier process."""
+        if baseline_ms is not None:
+            self._usual.extend([baseline_ms] * MIN_SAMPLES)
+
     def accept(self) -> None:
         """Learn a new baseline from the next readings."""
         self._usual.clear()

@@ -4,6 +4,7 @@ from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Generic, NamedTuple, Protocol, TypeVar
+from urllib.parse import quote
 
 from engine.checks.acceptance import Acceptance
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
@@ -30,6 +31,7 @@ from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
 from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckFinding, CollectorStatus
+from engine.checks.stored_value import StoredValue
 from engine.core.limitation import Limitation
 from engine.host import clock
 from engine.host.socket_tables import tcp_connections
@@ -65,6 +67,11 @@ class _Failure(NamedTuple):
     error: StoreError
     since_ms: int
     retry_ms: int
+
+
+class _Baselines(NamedTuple):
+    response_ms: float | None = None
+    network_ms: float | None = None
 
 
 class PacedReading(Generic[ValueT]):
@@ -121,8 +128,15 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         self._failure: _Failure | None = None
         self._response = LatencyHistory(RESPONSE_THRESHOLDS)
         self._network = LatencyHistory(NETWORK_THRESHOLDS)
+        self._baselines = StoredValue(None, "", _Baselines)
+        self._has_baselines = False
         self._accepted = frozenset[Acceptance]()
         self._directory: tuple[int, ClientDirectory] | None = None
+
+    def keep_baselines_in(self, state_dir: Path | None) -> None:
+        """Store the usual latencies, so that a restart does not make a slow store normal."""
+        name = f"latency-{quote(self.name, safe='')}.json"
+        self._baselines = StoredValue(state_dir, name, _Baselines)
 
     @abstractmethod
     def open(self, access: StoreAccess, login: Login) -> ConnectionT:
@@ -234,6 +248,10 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         self, connection: ConnectionT, access: StoreAccess, context: CheckContext
     ) -> CollectorResult:
         """Time a trivial query, and read the round-trip times of the callers' connections."""
+        if not (self._has_baselines or context.once):
+            stored, self._has_baselines = self._baselines.load(), True
+            self._response.restore(stored.response_ms)
+            self._network.restore(stored.network_ms)
         if any(each.covers("", [self.service]) for each in context.accepted - self._accepted):
             self._response.accept()
             self._network.accept()
@@ -245,6 +263,9 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         findings = response_findings(
             self.store, self._response, elapsed_ms, context.now_ms, once=context.once
         )
+        if not context.once:
+            learned = _Baselines(self._response.baseline_ms, self._network.baseline_ms)
+            self._baselines.save(learned, [it is None for it in learned], context.now_ms)
         try:
             findings += self._network_findings(access, context)
         except OSError as error:

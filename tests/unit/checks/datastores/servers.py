@@ -95,13 +95,15 @@ class Monitor:
     The test's own process is the service ``web``.
     """
 
-    def __init__(self, pid, settings=None, credentials_dir=None):
+    def __init__(self, pid, settings=None, credentials_dir=None, state_dir=None):
         self.services = (
             ServiceTarget(name="db", pids=(pid,)),
             ServiceTarget(name="web", pids=(os.getpid(),)),
         )
         self.settings, self.credentials_dir = settings or {}, credentials_dir
-        self.collectors = datastore_collectors(self.services[:1], self.settings, credentials_dir)
+        self.collectors = datastore_collectors(
+            self.services[:1], self.settings, credentials_dir, state_dir
+        )
         self.now_ms = 1_000_000
         self.unavailable, self.unsupported = [], []
 

@@ -9,6 +9,7 @@ import pytest
 import redis as driver
 
 from engine.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.checks.datastores.read import base
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import FindingSeverity
 from engine.integrations.redis.read import attribution
@@ -41,6 +42,17 @@ def test_a_healthy_server_has_no_findings(client, monitor):
     client.set("queues", "not a set")
     assert monitor.alerts(once=True) == []
     assert monitor.unavailable == []
+
+
+def test_a_restart_of_the_monitor_does_not_make_a_slow_server_normal(server, tmp_path, monkeypatch):
+    def findings(elapsed_ms, state_dir):
+        monkeypatch.setattr(base, "_ping_ms", lambda _: elapsed_ms)
+        with closing(Monitor(server[0].pid, state_dir=state_dir)) as monitor:
+            return [monitor.find("datastore.response_time") for _ in range(8)][-1]
+
+    assert findings(1, tmp_path / "state") is None
+    assert findings(2_000, tmp_path / "state").severity is FindingSeverity.CRITICAL
+    assert findings(2_000, tmp_path / "other") is None
 
 
 def test_a_full_server_is_critical_until_the_limit_is_raised(client, monitor):
