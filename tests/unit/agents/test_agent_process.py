@@ -12,7 +12,7 @@ from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.snapshot import digest_of_state
 from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper
 from engine.consensus.ledger.sqlite import SqliteLedger
-from engine.consensus.vote_log import VoteLog
+from engine.consensus.vote_log import VoteLog, VotesDamaged
 from engine.core.clock import SystemClock
 from engine.core.codec import decode
 from engine.core.paths import DataPaths
@@ -51,6 +51,19 @@ async def test_a_replaced_agent_stops_publishing_its_vitals(agent: AgentId, tmp_
     await asyncio.gather(running, return_exceptions=True)
 
     assert {it.agent for it in vitals} == (set() if agent == COMMUNICATION else {agent})
+
+
+async def test_an_agent_that_lost_its_ledger_and_its_votes_does_not_vote_again(tmp_path):
+    chronicle, paths = Chronicle(tmp_path), DataPaths(tmp_path / "run").make()
+    folder = paths.successor(AGENTS[0], 0)
+    paths.make_private(folder)
+    (folder / "ledger.sqlite").write_bytes(b"not a database" * 1_000)
+    constitution = (chronicle.genesis, ClusterHarness().rules, MANIFEST)
+
+    with pytest.raises(VotesDamaged):
+        Agent(AGENTS[0], signer_of(AGENTS[0]), constitution, paths, MemoryBus(), SystemClock())
+
+    assert not (folder / "votes").exists()
 
 
 async def test_an_agent_reports_its_state_digest_when_one_is_due(

@@ -438,6 +438,19 @@ def test_a_muted_cause_covers_the_earlier_alerts_of_its_callers_but_no_later_one
     assert server.has_paged
 
 
+def test_a_restart_of_the_engine_does_not_put_a_later_alert_under_a_mute():
+    server = Server()
+    server.kill(DB)
+    server.fail_users()
+    server.run(44)
+    server.mute(DB)
+    server.run(60)
+    fire_alert(server, WEB)
+    server.view = None
+    server.run(300, 4)
+    assert server.has_paged
+
+
 def test_a_muted_finding_does_not_hide_a_later_fault_in_its_services_log():
     server = Server()
     server.find(QUEUE, WORKER)
