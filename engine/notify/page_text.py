@@ -5,7 +5,13 @@ from msgspec.structs import replace
 from engine.core.installation import COMMAND
 from engine.core.redacted_fields import FieldRedactor
 from engine.core.redaction import redact_output
-from engine.core.redaction.prose import TEXT, edit_quotations, place_in, without_free_text
+from engine.core.redaction.prose import (
+    TEXT,
+    edit_quotations,
+    place_in,
+    without_free_text,
+    without_route_names,
+)
 from engine.notify.engine_status import TRACE, FieldLabel, NotificationField
 from engine.notify.message import NotificationMessage
 
@@ -28,7 +34,7 @@ def for_page(message: NotificationMessage) -> NotificationMessage:
 
 
 def _page_text(text: str) -> str:
-    return edit_quotations(redact_output(text), without_free_text)
+    return without_route_names(edit_quotations(redact_output(text), without_free_text))
 
 
 def _reduced(fact: NotificationField, place: str) -> NotificationField:

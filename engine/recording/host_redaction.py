@@ -8,7 +8,7 @@ the value itself is replaced, and not the rest of its line. It is also replaced 
 
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
 from itertools import islice, pairwise
 from typing import Any
@@ -97,7 +97,7 @@ class HostRedactor:
         self._entry = cache(self._mask_entry)
         self._replacer = TextEditor(self._without_repeated)
         self._addresses = StandIns()
-        self._paths = PathStandIns(self._names)
+        self._paths = PathStandIns(self._names, shown)
         self._log_words = WordStandIns()
         self._log_words.learn(shown)
 
@@ -111,9 +111,9 @@ class HostRedactor:
         for it in masked:
             self._addresses.learn(it, is_log=_is_log(it), is_file=bool(_FILES.match(it.reading)))
         finished = [self._finished(it) for it in masked]
-        for answer in finished:
-            self._log_words.learn(json.dumps(answer.subject, ensure_ascii=False))
-            TextEditor(partial(self._learn_words, _is_log(answer))).value(answer.value)
+        for it in finished:
+            self._log_words.learn(json.dumps(it.subject, ensure_ascii=False))
+            _edit_lines(it, self._learn_words)
         return replace(recording, answers=[self._without_free_text(it) for it in finished])
 
     def value(self, plain: Any) -> Any:  # noqa: ANN401 - A JSON value.
@@ -142,32 +142,18 @@ class HostRedactor:
         elif it.reading.startswith(("aws.", "docker.", "tool.", "test.program")):
             editor.value(it.value)
 
-    def _learn_words(self, is_log: bool, text: str, name: str) -> str:
-        if not (is_log or name in _LOG_FIELDS):
-            editor = TextEditor(partial(self._learn_words, is_log))
-            for line in text.split("\n") if editor.document(text) is None else ():
-                if editor.document(line) is None and not LOG_LINE.match(line):
-                    self._log_words.learn(line)
-        return text
+    def _learn_words(self, line: str, is_log: bool) -> str:
+        if not is_log:
+            self._log_words.learn(line)
+        return line
 
     def _without_free_text(self, answer: StoredAnswer) -> StoredAnswer:
-        def edit(is_log: bool, text: str, name: str) -> str:
-            is_log = is_log or name in _LOG_FIELDS
-            editor = TextEditor(partial(edit, is_log))
-            if (document := editor.document(text)) is not None:
-                return document
-            lines = text.split("\n")
-            for index, line in enumerate(lines):
-                if (document := editor.document(line)) is not None:
-                    lines[index] = document
-                elif (is_log or LOG_LINE.match(line)) and not _REQUEST.search(line):
-                    lines[index] = self._log_words.in_line(line)
-            return "\n".join(lines)
+        def edit(line: str, is_log: bool) -> str:
+            return self._log_words.in_line(line) if is_log and not _REQUEST.search(line) else line
 
         if answer.reading == "test.page" or _PACKAGE_LOG.match(path_of(answer)):
             return answer  # Anybody may request the page.
-        value = TextEditor(partial(edit, _is_log(answer))).value(answer.value)
-        return replace(answer, value=value)
+        return _edit_lines(answer, edit)
 
     def _editor(self, kind: str) -> TextEditor:
         return TextEditor(partial(self._text, kind), words=self._words)
@@ -338,6 +324,20 @@ class HostRedactor:
 
     def _without_repeated(self, text: str, _name: str = "") -> str:
         return self._repeated.sub(MASK, text) if self._repeated else text
+
+
+def _edit_lines(answer: StoredAnswer, edit: Callable[[str, bool], str]) -> StoredAnswer:
+    """Edit each line of an answer's texts. ``edit`` also learns whether the line is from a log."""
+
+    def in_text(is_log: bool, text: str, name: str) -> str:
+        is_log = is_log or name in _LOG_FIELDS
+        editor = TextEditor(partial(in_text, is_log))
+        return editor.document(text) or "\n".join(
+            editor.document(line) or edit(line, is_log or bool(LOG_LINE.match(line)))
+            for line in text.split("\n")
+        )
+
+    return replace(answer, value=TextEditor(partial(in_text, _is_log(answer))).value(answer.value))
 
 
 def _names_in(text: str) -> Iterator[str]:

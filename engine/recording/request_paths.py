@@ -7,9 +7,10 @@ class for the whole recording, so a replay counts the same routes.
 import re
 
 from engine.checks.traffic.routes import MAX_DEPTH, METHODS, is_asset, segments_of
-from engine.core.redaction.prose import is_technical
+from engine.core.redaction.prose import is_technical, may_name_person
 
 _FIRST_NUMBER = 9_000_001
+_LETTERS = str.maketrans("0123456789", "abcdefghij")
 _METHOD = "|".join(METHODS)
 _REQUEST = re.compile(rf"\b(?:{_METHOD})\b|(?i:ur[il]|request_?path)\\*[\"=]")
 _TARGET = re.compile(
@@ -22,9 +23,10 @@ _CONFIGURED = re.compile(r"(?<=/)[a-z]+(?:[-_][a-z]+)+")
 class PathStandIns:
     """The stand-ins for the segments of paths in one recording."""
 
-    def __init__(self, names: set[str]) -> None:
-        """``names`` are the words that the inspection has used, which stay."""
+    def __init__(self, names: set[str], shown: str) -> None:
+        """The ``names`` that the inspection has used stay, as do the routes in its results, ``shown``."""
         self._names = names
+        self._shown = set(re.findall(r"(?<=/)[\w.-]*\w", shown))
         self._kept = {"", "favicon.ico"}
         self._stand_ins: dict[str, str] = {}
 
@@ -62,6 +64,8 @@ class PathStandIns:
         for depth, segment in enumerate(segments):
             route = "".join(segments_of(segment))
             is_on_screen = route == segment and depth <= shown_depth
+            if is_on_screen and may_name_person(segments[depth - 1], segment):
+                is_on_screen = segment in self._shown
             is_kept = is_on_screen or self._is_harmless(segment)
             shown.append(segment if is_kept else self._stand_in(segment, route))
         return shown
@@ -81,6 +85,8 @@ class PathStandIns:
                 stand_in = f"{number}.{segment.rpartition('.')[2]}"
             elif route.startswith(":"):
                 stand_in = route.replace(":slug", f"slug-{number}").replace(":id", str(number))
+            elif route == segment:
+                stand_in = "xq" + str(number).translate(_LETTERS)  # It stays a route of its own.
             else:
                 stand_in = str(number)
             self._stand_ins[segment] = stand_in

@@ -7,6 +7,7 @@ stays, with its values masked. Any other clause is an application's own text, wh
 import re
 from collections.abc import Callable
 from functools import cache, lru_cache
+from itertools import pairwise
 from pathlib import Path
 
 from engine.core.redaction.rules import VALUE
@@ -100,6 +101,9 @@ _LIBRARY = re.compile(
     r"-packages/|/lib/python|node_modules/|/gems/|/vendor/|/go/(?:src|pkg)/|\bat (?:java|jdk|sun|org)\."
 )
 
+_COLLECTION = re.compile(r"(?i)[a-z-]+[^su]s|u|user|profile|author|people|customer|account|member")
+_ROUTE = re.compile(r"(?<!\w)((?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|OTHER) )(/[\w/.:*-]*[\w*])")
+
 _QUOTATION = re.compile(
     # What a person wrote for responders, and the name of a change or an alert
     r"(?P<own>\b(?:alert|alarm|undo|reject|under|look for|commits?:|changed:|[Nn]otes?:|noted:?|by the agents\):)"
@@ -114,6 +118,22 @@ def edit_quotations(text: str, edit: Callable[[str], str]) -> str:
     if "“" not in text and "”" not in text:
         return text
     return _QUOTATION.sub(lambda found: found["own"] or edit(found[0]), text)
+
+
+def may_name_person(parent: str, segment: str) -> bool:
+    """Check whether a path's segment is an unknown word that selects a member, as in ``/users/anna``."""
+    is_word = re.fullmatch(r"[A-Za-z]+(?:[-_.](?!php$|html?$|aspx?$|jsp$)[A-Za-z]+)*", segment)
+    return bool(is_word and _COLLECTION.fullmatch(parent)) and not is_technical(segment)
+
+
+def without_route_names(text: str) -> str:
+    """Mask the segments that may name a person in each route, such as ``GET /users/anna``."""
+
+    def masked(route: re.Match[str]) -> str:
+        pairs = pairwise(route[2].split("/"))
+        return route[1] + "".join(f"/{VALUE if may_name_person(*it) else it[1]}" for it in pairs)
+
+    return _ROUTE.sub(masked, text)
 
 
 @cache

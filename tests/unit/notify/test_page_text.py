@@ -205,6 +205,21 @@ def test_what_was_written_for_responders_stays(title):
     assert for_page(message(title=title)).title == title
 
 
+@pytest.mark.parametrize(
+    ("route", "shown"),
+    [
+        ("GET /orders/anna-lindqvist", "GET /orders/<value>"),
+        ("POST /api/u/Erika/settings", "POST /api/u/<value>/settings"),
+        ("GET /users/erika.muster/posts/:id", "GET /users/<value>/posts/:id"),
+        ("GET /users/search", None),
+        ("GET /api/invoices", None),
+        ("GET /forums/viewtopic.php", None),
+    ],
+)
+def test_a_route_names_no_person(route, shown):
+    assert for_page(message(title=f"{route} fails.")).title == f"{shown or route} fails."
+
+
 def test_a_plugins_status_line_keeps_its_figures_but_no_free_text():
     load = "The check load is critical: “CRITICAL - load average: 9.1, 8.0, 7.2”."
     assert edit_quotations(load, without_free_text) == load

@@ -247,6 +247,17 @@ def test_a_log_is_masked_as_on_the_screen(line, private, reading):
     assert private not in str(HostRedactor().recording(HostRecording(Instant(0, 0), answers)))
 
 
+def test_people_in_routes_get_stand_ins_that_stay_distinct_routes():
+    line = '::1 - - [01/Jan/2027:10:00:00 +0000] "GET /users/{} HTTP/1.1" 200 5 "-" "curl"\n'
+    names = ("anna-lindqvist", "erika", "erika")
+
+    found = redacted(*map(line.format, names), path="/var/log/a.log")
+
+    assert not any(name in it for name in names for it in found)
+    first, second, third = (segments_of(it.split()[6]) for it in found)
+    assert first != second == third
+
+
 def test_a_masked_request_keeps_its_other_fields():
     line = '::1 - - [01/Jan/2027:10:00:00 +0000] "GET /a?body={} HTTP/1.1" 502 5 "-" "curl" 0.2\n'
 
