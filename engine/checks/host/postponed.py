@@ -29,9 +29,9 @@ POSTPONED = Check(
     title="A restart has only postponed a leak",
     why="The new process will reach the limit too, unless the growth ends.",
     condition="The finding is a warning from the restart of a process that was running out of "
-    "memory or open files, until its successor grows at less than a quarter of that rate. It "
+    "memory, open files or threads, until its successor grows at less than a quarter of that rate. It "
     "keeps the incident open.",
-    unit="bytes or files in use",
+    unit="bytes, files or threads in use",
     permission="root access, or the same OS user as the service",
     role=CheckRole.SYMPTOM,
     fault=FaultKind.LEAK,
@@ -137,7 +137,7 @@ def _key(usage: LimitUsage) -> _Key:
 def _finding(usage: LimitUsage) -> CheckFinding:
     is_memory = usage.resource == "memory"
     amounts = " of ".join(size(it) if is_memory else f"{it:,}" for it in (usage.used, usage.limit))
-    what = "memory" if is_memory else "open files"
+    what = "open files" if usage.resource == "files" else usage.resource
     return CheckFinding(
         check=POSTPONED.id,
         severity=FindingSeverity.WARNING,

@@ -1,11 +1,14 @@
 """A leak is followed from the process that was running out into its successor."""
 
+import os
 from collections.abc import Callable
 
 import pytest
 
+from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.host.leaks import LeakTracker, LimitUsage
 from engine.checks.host.postponed import PostponedLeaks
+from engine.checks.host.read import tables
 
 LIMIT = 2_000
 Curve = Callable[[int], float]
@@ -49,3 +52,23 @@ def test_the_report_ends_once_the_new_process_has_warmed_up() -> None:
 )
 def test_the_restart_of_a_process_that_was_not_leaking_is_not_reported(curve: Curve) -> None:
     assert not any(reported(curve, 400, lambda age_s: 5 * age_s, 100))
+
+
+@pytest.mark.parametrize(("per_reading", "is_reported"), [(5, True), (0, False)])
+def test_a_leak_of_threads_is_followed_in_the_services_cgroup(
+    per_reading, is_reported, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(tables, "own_cgroups", lambda *_: {str(tmp_path): "api"})
+    monkeypatch.setattr(tables, "with_parents", lambda own: [own])
+    (tmp_path / "pids.max").write_text("100")
+    first = [(os.getppid(), used) for used in range(5, 101, 5)]
+    second = [(os.getpid(), 5 + per_reading * step) for step in range(12)]
+    collector = tables.TableCollector()
+
+    for step, (pid, used) in enumerate([*first, *second]):
+        (tmp_path / "pids.current").write_text(str(used))
+        services = (ServiceTarget(name="api", pids=(pid,)),)
+        result = collector.collect(CheckContext(now_ms=15_000 * step, services=services))
+
+    postponed = [it.summary for it in result.findings if it.check == "process.leak_postponed"]
+    assert ["running out of threads" in it for it in postponed] == [True] * is_reported

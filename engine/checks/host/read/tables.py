@@ -9,6 +9,8 @@ from itertools import islice
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.checks.host import tables
 from engine.checks.host.lasting import LastingFindings
+from engine.checks.host.leaks import LimitUsage
+from engine.checks.host.postponed import POSTPONED, PostponedLeaks
 from engine.checks.host.read import proc
 from engine.checks.host.read.cgroups import own_cgroups, with_parents
 from engine.checks.host.tables import TableUsage, busiest_destination, table_findings
@@ -28,12 +30,13 @@ class TableCollector(Collector):
     """Reads how full the tables of files, tasks, tracked connections and local ports are."""
 
     name = "kernel tables"
-    checks = tuple(it.id for it in tables.CHECKS)
+    checks = tuple(it.id for it in (*tables.CHECKS, POSTPONED))
     interval_s = 15.0
     deep_interval_s = 5.0
 
     def __init__(self) -> None:
         self._lasting = LastingFindings(critical_ms=5_000, warning_ms=60_000)
+        self._postponed = PostponedLeaks()
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Return findings if the host or a service is near its limit of open files, threads, connections or ports."""
@@ -49,8 +52,17 @@ class TableCollector(Collector):
                 usage += _open_files(service)
             except PermissionError:
                 denied.append(service.name)
+        threads = [
+            LimitUsage(it.service, target.pids[0], "threads", "pids.max", it.used, it.limit)
+            for it in usage
+            if it.check == tables.SERVICE_TASKS.id
+            if (target := context.service(it.service)) and target.pids and not target.is_job
+        ]
         return CollectorResult(
-            self._lasting.apply(table_findings(usage), context.now_ms, once=context.once),
+            (
+                *self._lasting.apply(table_findings(usage), context.now_ms, once=context.once),
+                *self._postponed.evaluate(threads, (), context.now_ms),
+            ),
             unavailable=tuple(
                 CollectorStatus(
                     name=f"open files of {it}",
