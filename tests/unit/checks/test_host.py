@@ -351,6 +351,8 @@ def test_a_single_run_of_the_host_checks_is_replayed(tmp_path, monkeypatch):
     old.write_bytes(b"a,b\n" * MIB)
     os.utime(old, (1, 1))
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=tmp_path, env={}) as child:
+        # Other processes of this machine may write larger files on the real filesystem.
+        monkeypatch.setattr("engine.checks.host.read.large_files.all_pids", lambda: [child.pid])
         services = (ServiceTarget(name="db", pids=(child.pid,)),)
         context = CheckContext(now_ms=10**10, services=services, deep=True, once=True)
         results = replayed(
