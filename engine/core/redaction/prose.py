@@ -70,6 +70,7 @@ _NAMES_OBJECT = re.compile(
 _AFTER_OBJECT = re.compile(
     r" (?:object|and '|directive|is defined|is not (?:a function|a constructor|iterable))|: command not found| module\)"
 )
+_PLAIN_WORDS = re.compile(r"[a-z]+|[A-Za-z][a-z]*(?:[ .]+[a-z]+)+")
 _BEFORE_COMMAND = re.compile(r"(?:sh|\d|exec|env): $")
 _CLASS = re.compile(r"(?:\w+\.)*(?:[A-Z][a-z\d]+){2,}")
 _CODE_NAME = re.compile(
@@ -211,7 +212,7 @@ def _token(token: re.Match[str]) -> str:
         ):
             return text[:start] + without_free_text(inner) + text[-start:]
         is_kept = _is_known(token, before, inner) or (
-            re.fullmatch(r"[a-z]+", inner) and is_technical(inner)
+            _PLAIN_WORDS.fullmatch(inner) and is_technical(inner)
         )
         return text[:start] + (inner if is_kept else _location(inner)) + text[-start:]
     if token["harmless"] or _is_known(token, before, text):

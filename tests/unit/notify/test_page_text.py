@@ -19,6 +19,9 @@ TECHNICAL = """
 nginx: [emerg] unknown directive "proxy_pas" in /etc/nginx/conf.d/shop.conf:7
 psycopg2.OperationalError: connection to server at "db" (10.0.0.5), port 5432 failed: FATAL: password authentication failed for user "website"
 pymysql.err.OperationalError: (1045, "Access denied for user 'app'@'localhost' (using password: YES)")
+[ALERT] (8) : backend 'app' has no server available!
+Server app/web2 is DOWN, reason: Layer4 connection problem, info: "Connection refused". 0 requeued
+no "ssl_certificate" is defined for the "listen ... ssl" directive in /etc/nginx/sites-enabled/shop:6
 sqlite3.OperationalError: no such table: reviews
 psycopg2.errors.UndefinedColumn: column orders.discount does not exist
 TypeError: unsupported operand type(s) for +: 'int' and 'str'
