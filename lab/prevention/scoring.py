@@ -67,7 +67,7 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
 def score(scenario: Scenario, run: Run, control: Run) -> Score:
     """Judge one scenario. A fault counts only if it has failed in the ``control`` run."""
     pages = [it.at for it in run.pages if re.search(scenario.pattern, it.headline)]
-    actions = [it.at for it in run.actions if re.search(scenario.pattern, it.service)]
+    actions = [it.at for it in run.actions if re.search(scenario.pattern, it.first_service)]
     failures = [it for it in run.failures if it.journey == scenario.name]
     # A later action has only restarted what had already died.
     due = [
@@ -111,7 +111,7 @@ def side_effects(scenarios: Sequence[Scenario], run: Run) -> str:
     )
     return (
         f"other pages: {sum(not known.search(it.headline) for it in run.pages)}, "
-        f"other actions: {sum(not known.search(it.service) for it in run.actions)}, "
+        f"other actions: {sum(not known.search(it.first_service) for it in run.actions)}, "
         f"site visits that failed during a fix: {visits}, load: {run.load}"
     )
 

@@ -16,7 +16,7 @@ def run(failed=None, paged=None, acted=None, result="500", about="web"):
         started_at=0,
         failures=(Visit(failed, "web", result, 0),) if failed else (),
         pages=(PushRecord(paged, f"{about} leaks", "", True),) if paged else (),
-        actions=(ActionRecord(acted, about),) if acted else (),
+        actions=(ActionRecord(acted, "another", first_service=about),) if acted else (),
     )
 
 
