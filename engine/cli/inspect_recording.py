@@ -21,7 +21,8 @@ CONTENTS = """\
 It contains what this inspection read: names of hosts, users and files, IP addresses, command lines
 and environment variables, configuration files, the ends of logs, the probed pages, and the status of
 the data stores. Logs are masked as on the screen, and settings keep only values that are known to be
-harmless. An application's own log messages stay. To read the file, run: xzless {path}"""
+harmless. An application's own log messages stay only where the results above quote them.
+To read the file, run: xzless {path}"""
 ACCOUNT_CONTENTS = """\
 It contains AWS's responses, also about resources outside the scope: the account's id, names, tags,
 DNS records, security groups, variables, metrics, logged errors and CloudTrail events. Errors are
