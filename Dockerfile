@@ -1,7 +1,7 @@
 # One image for the demo, the console, and the engine and actuator on Docker or Kubernetes.
 # The command selects what runs.
 #   docker build --tag incident-commander . && docker run --rm -it incident-commander demo
-FROM docker.io/library/python:3.13-slim-trixie
+FROM docker.io/library/python:3.15-slim-trixie
 
 # tini reaps processes whose parents have died.
 RUN apt-get update \

@@ -1,11 +1,7 @@
-# Everything here works on a fresh clone with Python 3.11+ and make; the second call of any target installs nothing.
+# Everything here works on a fresh clone with Python 3.14+ and make; the second call of any target installs nothing.
 
-# pyenv builds Python without optimisations. If python3 is such a build, make uses the system's Python of the same
-# version, which needs 20 % less CPU time. To use your own build, run `make clean venv PYTHON=python3`.
-PYTHON ?= $(shell quicker=$$(python3 -c 'import sysconfig as it; \
-	"--enable-optimizations" in (it.get_config_var("CONFIG_ARGS") or "") or print("/usr/bin/python" + it.get_python_version())'); \
-	test -n "$$quicker" && $$quicker -c 'import ensurepip, sys; sys.exit(sys.version_info.releaselevel != "final")' 2>/dev/null && \
-	echo $$quicker || echo python3)
+# Takes the version in .python-version, for which every library has a build, or else python3.
+PYTHON ?= $(shell wanted=python$$(cat .python-version); $$wanted -c '' 2>/dev/null && echo $$wanted || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 SOURCE := engine controlroom chaos infra lab main.py incident_commander.py
@@ -196,12 +192,13 @@ check-mypy:
 	@echo "== mypy --strict" && $(BIN)/mypy
 
 # basedpyright has no cache and takes minutes, so it runs again only if a file's name or content has changed.
+# It needs more than the 4 GB that Node.js allows by default.
 check-basedpyright:
 	@mkdir -p build; \
 	now=$$(find $(SOURCE) pyproject.toml requirements -type f -not -name '*.pyc' -print0 | LC_ALL=C sort -z | \
 		xargs -0 sha256sum | sha256sum); \
 	if test "$$now" != "$$(cat build/basedpyright.passed 2>/dev/null)"; then \
-		$(BIN)/basedpyright && echo "$$now" > build/basedpyright.passed || exit 1; \
+		NODE_OPTIONS=--max-old-space-size=8192 $(BIN)/basedpyright && echo "$$now" > build/basedpyright.passed || exit 1; \
 	fi; \
 	echo "== basedpyright: passed $$(date -r build/basedpyright.passed '+%F %T')"
 
@@ -218,11 +215,12 @@ fmt: $(VENV)/.dev ## Formats the code.
 
 venv: $(EVERYTHING) ## Creates .venv with everything that the tests and checks need.
 
-$(VENV)/.made:
-	@$(PYTHON) -c 'import sys; sys.exit(None if (3, 11) <= sys.version_info < (3, 15) else \
-		"Python 3.11 to 3.14 is needed, this is %d.%d: make PYTHON=python3.11" % sys.version_info[:2])'
+# Follows links to the interpreter, because a version manager keeps them in a home directory that other users cannot enter.
+$(VENV)/.made: .python-version
+	@$(PYTHON) -c 'import sys; sys.exit(None if sys.version_info >= (3, 14) else \
+		"Python 3.14 or later is needed, this is %d.%d: make PYTHON=python3.14" % sys.version_info[:2])'
 	@echo "making $(VENV) with $(PYTHON)"
-	@$(PYTHON) -m venv $(VENV)
+	@"$$($(PYTHON) -c 'import os, sys; print(os.path.realpath(sys.executable))')" -m venv --clear $(VENV)
 	@$(PIP) --requirement requirements/uv.txt
 	@touch $@
 
@@ -246,12 +244,10 @@ $(EVERYTHING): $(PIN_EXTRAS:%=requirements/%.txt) requirements/little-model.txt 
 
 # Keeps the pinned versions that still fit; `make pins UPGRADE=--upgrade` takes the newest of everything.
 # All extras are resolved together first and constrain each file, so that any file can be installed over any other.
-# Later versions of huggingface-hub depend on the CPU architecture, and for some architectures PostgreSQL has no wheel.
 pins: $(VENV)/.made ## Pins the dependencies in requirements/.
 	@set -e; mkdir -p build; cat requirements/*.txt > build/pins.txt; \
-	echo "huggingface-hub<0.32" > build/limits.txt; \
-	compile="$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
-		--no-emit-find-links --no-header --no-annotate --constraints build/limits.txt"; \
+	compile="$(BIN)/uv pip compile --quiet --universal --python-version 3.14 --generate-hashes --no-emit-index-url \
+		--no-emit-find-links --no-header --no-annotate"; \
 	$$compile $(UPGRADE) --group installer --output-file requirements/uv.txt; \
 	$$compile $(UPGRADE) --group little-model --no-deps --output-file requirements/little-model.txt; \
 	$$compile pyproject.toml $(UPGRADE) --all-extras --output-file build/pins.txt; \

@@ -184,7 +184,7 @@ class Disconnected:
 StreamEvent = StateUpdate | TimelineEvent | EventsLost | Disconnected
 
 
-def follow_stream(data_dir: str | os.PathLike[str]) -> Generator[StreamEvent, None, None]:
+def follow_stream(data_dir: str | os.PathLike[str]) -> Generator[StreamEvent]:
     """Yield the events of the engine that runs in ``data_dir``, until the generator is closed.
 
     Raises:
@@ -303,7 +303,7 @@ def run_executor(executor: Executor, arguments: Sequence[str] | None = None) -> 
     """
     try:
         code = _execute(executor, sys.argv[1:] if arguments is None else arguments)
-    except (Exception, SystemExit):
+    except Exception, SystemExit:
         # ``sys.exit("reason")`` in the executor would exit with 1, which means "stopped".
         import traceback
 
@@ -338,7 +338,7 @@ def _execute(executor: Executor, arguments: Sequence[str]) -> int:
 # --- The child process ----------------------------------------------------------------------------
 
 
-def _call_worker(operation: str, **arguments: object) -> Generator[dict[str, Any], None, None]:
+def _call_worker(operation: str, **arguments: object) -> Generator[dict[str, Any]]:
     """Run ``operation`` in a child process and yield its results. Closing the generator ends the process."""
     import subprocess
     import tempfile

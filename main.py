@@ -15,6 +15,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, cast
 
+if sys.version_info < (3, 14):  # An older Python cannot parse the modules below
+    sys.exit(
+        f"Python 3.14 or later is required, but {sys.executable} is {sys.version.split()[0]}. "
+        "Run make venv, then use .venv/bin/python"
+    )
+
 if __name__ == "__main__" and (
     ("engine.process" in sys.modules and "engine._compat" not in sys.modules)
     or ("engine.remediation.orchestrators" in sys.modules and "engine.platforms" not in sys.modules)
@@ -415,7 +421,7 @@ def main(arguments: list[str]) -> int:
     """Run the command that ``arguments`` name and return its exit code."""
     command = find_command(_split_at_command(arguments)[1])
     chosen, released = (command.name, command.released[0]) if command else (None, None)
-    why_not = platform_error(sys.platform, sys.version_info[:2], released)
+    why_not = platform_error(sys.platform, released)
     if why_not and chosen != "doctor":
         complain(chosen, why_not)
         return FAILED
@@ -437,7 +443,7 @@ def main(arguments: list[str]) -> int:
         complain(chosen, str(error))
         return error.exit_code
     except ModuleNotFoundError as error:
-        if why_not := platform_error(sys.platform, sys.version_info[:2], "engine"):
+        if why_not := platform_error(sys.platform, "engine"):
             complain(chosen, f"{error.name} is missing: {why_not}")
             return FAILED
         mend = "run make venv, then use .venv/bin/python"

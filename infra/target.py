@@ -7,7 +7,7 @@ A tool that overlooked an endpoint variable once deployed its tests into a real 
 import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from engine.core.installation import COMMAND
@@ -26,7 +26,7 @@ __all__ = [
     "describe_target",
 ]
 
-AwsClient: TypeAlias = Any
+type AwsClient = Any
 """A boto3 service client. Its methods are generated at run time, so there is no static type."""
 
 CHECKED_SERVICES = ("cloudformation", "s3", "sts", "dynamodb", "iam", "ecs", "ssm")
@@ -115,7 +115,7 @@ def describe_target(environment: Environment) -> str:
     return f"{environment.name}: {where}, account {environment.account}, {environment.region}"
 
 
-def confirm_target(environment: Environment, session: "boto3.Session") -> AwsTarget:
+def confirm_target(environment: Environment, session: boto3.Session) -> AwsTarget:
     """Verify that ``session`` points at the environment, and return the target.
 
     STS is queried for the credentials' account only after the region and endpoints are verified.

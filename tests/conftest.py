@@ -5,7 +5,8 @@ import signal
 from ctypes.util import find_library
 
 import pytest
-from hypothesis import settings
+from hypothesis import find, settings
+from hypothesis.strategies import just
 
 pytest_plugins = ["tests.programs"]
 
@@ -44,6 +45,8 @@ def pytest_make_collect_report(collector):
 
 def pytest_collection_finish() -> None:
     """Freeze the collected modules and cases, which would cost each full GC half a second."""
+    # Hypothesis looks for the owner of its generator at the first use, and would miss a frozen one.
+    find(just(0), lambda _: True)
     gc.collect()
     gc.freeze()
 

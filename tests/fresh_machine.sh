@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # fresh_machine.sh [TARGET...]: run the README's commands on a Debian that has only Python, make and git.
 # They run in a clone of HEAD, first as an ordinary user and then as root, who may install packages.
-# SUITE and MIRROR select the release and its source. Nothing outside a temporary directory changes.
+# SUITE and MIRROR select the release, which needs Python 3.14, and its source. Nothing outside a temporary directory changes.
 set -euo pipefail
 fail() { echo "make test-fresh: $*" >&2; exit 1; }
 [ "$(id -u)" = 0 ] || fail "a new root file system needs root. Run it with sudo."
@@ -11,7 +11,7 @@ command -v debootstrap >/dev/null || fail "install debootstrap first."
 root=$(mktemp -d "${TMPDIR:-/var/tmp}/fresh-machine.XXXXXX")
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
-echo "== installing a minimal Debian ${SUITE:=bookworm}"
+echo "== installing a minimal Debian ${SUITE:=testing}"
 unshare --mount debootstrap --variant=minbase --include=python3,python3-venv,make,git,ca-certificates \
   "$SUITE" "$root" ${MIRROR:-} >/dev/null
 git -c safe.directory='*' clone --quiet --bare --no-hardlinks "$(dirname "${BASH_SOURCE[0]}")/.." "$root/srv/project.git"

@@ -288,12 +288,16 @@ class _Handler(BaseHTTPRequestHandler):
             data = {"__type": known.code, "message": str(known)}
         if isinstance(data, bytes):
             headers["Content-Type"] = "application/vnd.amazon.eventstream"
+            # As on AWS, a stream is chunked. botocore does not check a declared length.
+            headers["Transfer-Encoding"] = "chunked"
+            data = b"%x\r\n%b\r\n0\r\n\r\n" % (len(data), data)
             cut = self.stand_in.cut_bytes
         else:
             data = json.dumps(data).encode()
+            headers["Content-Length"] = str(len(data))
         with suppress(OSError):  # The client may have given up.
             self.send_response(status)
-            for name, value in (headers | {"Content-Length": str(len(data))}).items():
+            for name, value in headers.items():
                 self.send_header(name, value)
             self.end_headers()
             self.wfile.write(data[: len(data) - cut])

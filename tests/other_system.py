@@ -99,6 +99,7 @@ def packages_of_linux() -> set[str]:
 
 def become(system: str) -> None:
     """Remove from this process what ``system`` (``darwin`` or ``win32``) lacks."""
+    asyncio.new_event_loop().close()  # asyncio chooses its kind of loop at the first use.
     names = packages_of_linux()
     taken = [OF_LINUX]
     if system == "win32":

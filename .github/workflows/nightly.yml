@@ -30,7 +30,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: make venv
       - run: sudo env "PATH=$PATH" make "$TARGET"
       - if: ${{ !cancelled() }}

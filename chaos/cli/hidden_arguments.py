@@ -9,6 +9,8 @@ import json
 import os
 import sys
 
+from engine.core.process.descriptors import memfd_create
+
 __all__ = ["add_descriptor_option", "hide_arguments"]
 
 _OPTION = "--concealed"
@@ -28,7 +30,8 @@ def hide_arguments(args: argparse.Namespace) -> argparse.Namespace:
         if name != "concealed" and not callable(value)
     }
     if args.concealed is None:
-        descriptor = os.memfd_create("request", flags=0)
+        descriptor = memfd_create("request")
+        os.set_inheritable(descriptor, True)
         os.write(descriptor, json.dumps(given).encode())
         os.lseek(descriptor, 0, os.SEEK_SET)
         sys.stdout.flush()

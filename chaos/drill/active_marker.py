@@ -40,7 +40,7 @@ def read_narration(paths: DataPaths) -> Narration | None:
     """Return the newest text of the demo's tour, or None if there is none."""
     try:
         return msgspec.json.decode(_narration_file(paths).read_bytes(), type=Narration)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
 
 
@@ -67,6 +67,6 @@ def _marker_process_alive(note: Path) -> bool:
     try:
         pid = msgspec.json.decode(note.read_bytes(), type=_DrillMarker).pid
         os.kill(pid, 0)
-    except (OSError, OverflowError, msgspec.DecodeError):
+    except OSError, OverflowError, msgspec.DecodeError:
         return False
     return pid > 0

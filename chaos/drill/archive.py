@@ -124,6 +124,6 @@ def _passes_verification(path: Path, keys: Path) -> bool:
     """Check whether a ledger or evidence file passes the offline verifier."""
     try:
         list(verify(path, keys))
-    except (VerificationFailed, Malformed):
+    except VerificationFailed, Malformed:
         return False
     return True

@@ -158,7 +158,7 @@ class ByzantineBehavior:
             if not isinstance(packet, Vote):
                 return None
             message = self._committee.read(packet.frame)
-        except (Malformed, FrameRejected):
+        except Malformed, FrameRejected:
             return None
         return message if isinstance(message, (Prepare, Commit)) else None
 

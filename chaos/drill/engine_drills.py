@@ -138,7 +138,7 @@ class DrillLauncher:
         if self._offers is None:
             try:
                 drillable = read_manifest(self._paths.manifest).drillable
-            except (Malformed, OSError):
+            except Malformed, OSError:
                 return ()
             allowed = drillable and self._paths.chaos_token.exists()
             known = (

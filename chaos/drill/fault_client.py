@@ -31,9 +31,7 @@ class FaultRunnerClient:
         self._onset_s = onset_ms / 1_000
 
     @classmethod
-    async def start(
-        cls, paths: DataPaths, fault: Fault | None, onset_ms: int
-    ) -> "FaultRunnerClient":
+    async def start(cls, paths: DataPaths, fault: Fault | None, onset_ms: int) -> FaultRunnerClient:
         """Start a runner that injects ``fault`` after ``onset_ms``, and wait until it is ready.
 
         Raises:

@@ -129,7 +129,7 @@ class FaultRunner:
         return (await self._faults.say(FaultEffectQuery(self._id))).effect
 
 
-def start_watchdog(run_dir: Path) -> "subprocess.Popen[bytes]":
+def start_watchdog(run_dir: Path) -> subprocess.Popen[bytes]:
     """Start a watchdog that reverts active faults if this process dies, and wait until it is ready.
 
     Raises:

@@ -27,7 +27,7 @@ def read_finished_drills(paths: DataPaths) -> tuple[FinishedDrill, ...]:
     """Return the newest results, oldest first."""
     try:
         return msgspec.json.decode(_file(paths).read_bytes(), type=tuple[FinishedDrill, ...])
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return ()
 
 

@@ -70,7 +70,7 @@ class LedgerTail:
             )
         try:
             rows = read_received(self._paths.engine_ledger, self._next)
-        except (sqlite3.Error, OSError):
+        except sqlite3.Error, OSError:
             return []
         new: list[ReceivedStateEvent] = []
         for entry, received_ns in rows:

@@ -158,7 +158,7 @@ def results_table(
         for index, it in enumerate(stops[len(records) :], len(records))
     ]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    return ["  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows]
 
 
 def _row(stop: TourStop, record: RunRecord) -> tuple[str, str, str, str, str, str]:

@@ -37,7 +37,7 @@ def watch_runner(door: FaultSocketClient) -> bool:
     while time.monotonic() < deadline:
         try:
             door.say_now(UndoAllFaults())
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             # The socket has no listener: the orchestrator has exited, and its faults ended with it.
             return True
         except OSError:

@@ -64,7 +64,7 @@ class Toxic(msgspec.Struct, frozen=True):
     """The fraction of connections that the toxic affects."""
     attributes: dict[str, int] = {}
 
-    def checked(self) -> "Toxic":
+    def checked(self) -> Toxic:
         """Validate the toxic and return a copy with the default name and attributes filled in.
 
         Raises:

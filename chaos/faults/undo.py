@@ -48,7 +48,7 @@ def latest_entries(data: bytes) -> dict[str, UndoEntry]:
     for line in data.split(b"\n"):
         try:
             entry = _decoder.decode(line)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             continue
         entries[entry.id] = entry
     return entries

@@ -47,7 +47,7 @@ class ProbeSubmitter(Protocol):
 class BusProbeSubmitter:
     """Submits the probe's operations over a dedicated bus connection."""
 
-    def __init__(self, bus: "Bus", submitter: "Submitter") -> None:
+    def __init__(self, bus: Bus, submitter: Submitter) -> None:
         """Store ``submitter``, which sends the operations, and the message bus connection that it uses."""
         self._bus = bus
         self._submitter = submitter

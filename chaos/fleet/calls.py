@@ -125,7 +125,7 @@ class ShopServiceClient:
                 status = answer.status
         except TimeoutError:
             raise CallFailed(callee, "timed out") from None
-        except (ClientError, OSError):
+        except ClientError, OSError:
             raise CallFailed(callee, "connection failed") from None
         if status >= 500:
             raise CallFailed(callee, f"status {status}")

@@ -119,5 +119,5 @@ async def _health(session: aiohttp.ClientSession, url: str) -> HealthCheckResult
             return HealthCheckResult.WELL if response.status == 200 else HealthCheckResult.UNWELL
     except TimeoutError:
         return HealthCheckResult.SILENT
-    except (aiohttp.ClientError, OSError):
+    except aiohttp.ClientError, OSError:
         return HealthCheckResult.REFUSED

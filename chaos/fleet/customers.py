@@ -86,7 +86,7 @@ class Customer:
                 self._give_up(*self._unsure.popleft())
         return good
 
-    async def settle(self, presence: "TrafficSwitch | None" = None) -> None:
+    async def settle(self, presence: TrafficSwitch | None = None) -> None:
         """Retry the orders whose outcome is unknown, until cancelled.
 
         A retry reuses the order's ID. Retries are faster once regular traffic has stopped.
@@ -137,7 +137,7 @@ class Customer:
             async with self._session.request(method, url, data=body, headers=headers) as answer:
                 content = await answer.read()
                 return answer.status, _decoder.decode(content).state
-        except (ClientError, OSError, msgspec.DecodeError):
+        except ClientError, OSError, msgspec.DecodeError:
             return 0, ""
 
     def _give_up(self, order: ShopOrder, _: int) -> None:

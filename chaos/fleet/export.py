@@ -42,7 +42,7 @@ async def export_spans(spans: ShopSpanRecorder, door_file: Path) -> None:
 def _read_endpoint(file: Path) -> SpanEndpoint | None:
     try:
         return msgspec.json.decode(file.read_bytes(), type=SpanEndpoint)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
 
 
@@ -51,5 +51,5 @@ async def _send(session: aiohttp.ClientSession, door: SpanEndpoint, body: bytes)
     try:
         async with session.post(f"{door.url}/v1/traces", data=body, headers=headers) as answer:
             await answer.read()
-    except (aiohttp.ClientError, TimeoutError, OSError):
+    except aiohttp.ClientError, TimeoutError, OSError:
         pass  # Losing some telemetry is acceptable and is part of a drill.

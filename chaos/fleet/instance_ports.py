@@ -32,6 +32,6 @@ class InstancePorts:
                     self._path.read_bytes(), type=dict[str, tuple[int, ...]]
                 )
                 self._read = (now.st_mtime_ns, now.st_ino)
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             return ()
         return self._ports.get(service, ())

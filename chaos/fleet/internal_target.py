@@ -167,7 +167,7 @@ class ShopInternalFaultTarget:
             connection = await self._inside.postgres.connect(user=ROLES[0])
         except asyncpg.TooManyConnectionsError:
             return True
-        except (OSError, asyncpg.PostgresError):
+        except OSError, asyncpg.PostgresError:
             return False
         connection.terminate()
         return False
@@ -193,7 +193,7 @@ class ShopInternalFaultTarget:
             connection = await self._inside.postgres.connect(user=service)
         except asyncpg.InvalidAuthorizationSpecificationError:
             return True
-        except (OSError, asyncpg.PostgresError):
+        except OSError, asyncpg.PostgresError:
             return False
         connection.terminate()
         return False

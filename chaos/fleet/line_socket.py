@@ -73,7 +73,7 @@ class LineServer:
             if line.endswith(b"\n"):
                 writer.write(await answer(line) + b"\n")
                 await writer.drain()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             # The request was too long or too slow, or the client disconnected. Only this connection
             # ends.
             return

@@ -79,7 +79,7 @@ def parse_order_log(lines: Iterable[bytes]) -> tuple[set[str], set[str]]:
     for line in lines:
         try:
             note = _decoder.decode(line)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             continue
         if note.told == "asked":
             wondering.add(note.order)

@@ -33,7 +33,7 @@ def customer_logs(fleet: Path) -> tuple[Path, ...]:
 
 
 async def check_order_integrity(
-    fleet: Path, postgres: "ShopPostgres", initial_stock: int
+    fleet: Path, postgres: ShopPostgres, initial_stock: int
 ) -> OrderIntegrity:
     """Compare the customers' order logs with the database.
 

@@ -43,7 +43,7 @@ class RepairJournal:
         for text in data.split(b"\n"):
             try:
                 line = _decoder.decode(text)
-            except (msgspec.DecodeError, UnicodeDecodeError):
+            except msgspec.DecodeError, UnicodeDecodeError:
                 continue
             self._lines[line.key] = line
         self._descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)

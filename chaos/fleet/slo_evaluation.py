@@ -55,7 +55,7 @@ def read_probe_log(text: bytes) -> list[SloProbeSecond]:
     for line in text.split(b"\n")[:-1]:
         try:
             seconds.append(_second.decode(line))
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             continue
     return seconds
 

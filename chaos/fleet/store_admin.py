@@ -168,7 +168,7 @@ class ShopStoreAdmin:
                     if self._connection is None or self._connection.is_closed():
                         self._connection = await self._postgres.connect()
                     return list(await self._connection.fetch(statement, *arguments))
-            except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
+            except OSError, asyncpg.PostgresError, asyncpg.InterfaceError:
                 self.close()
                 return None
 

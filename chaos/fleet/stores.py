@@ -153,11 +153,11 @@ class ShopPostgres:
 
         try:
             connection = await self.connect(database)
-        except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
+        except OSError, asyncpg.PostgresError, asyncpg.InterfaceError:
             return False
         try:
             await connection.execute("select 1")
-        except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
+        except OSError, asyncpg.PostgresError, asyncpg.InterfaceError:
             return False
         finally:
             connection.terminate()
@@ -277,7 +277,7 @@ class ShopRedis:
                     return await reader.readexactly(int(first[1:]))
                 finally:
                     writer.close()
-        except (OSError, asyncio.IncompleteReadError):
+        except OSError, asyncio.IncompleteReadError:
             return None
 
 

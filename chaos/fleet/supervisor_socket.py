@@ -92,7 +92,7 @@ class ShopSupervisor:
         """Return the XML-RPC response to ``request``."""
         try:
             arguments, method = loads(request)
-        except (ExpatError, ResponseError, Fault, ValueError, TypeError, IndexError):
+        except ExpatError, ResponseError, Fault, ValueError, TypeError, IndexError:
             return dumps(Fault(INCORRECT_PARAMETERS, "INCORRECT_PARAMETERS"))
         try:
             return dumps((await self._call(method or "", arguments),), methodresponse=True)

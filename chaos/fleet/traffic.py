@@ -83,7 +83,7 @@ class ShopTrafficController:
         _, log = load_log_paths(self.paths)
         try:
             last = msgspec.json.decode(log.read_bytes().splitlines()[-1], type=LoadSecond)
-        except (OSError, IndexError, msgspec.DecodeError):
+        except OSError, IndexError, msgspec.DecodeError:
             return 0
         fresh = time.monotonic_ns() - last.monotonic_ns < 3_000_000_000
         return last.good + last.bad if fresh else 0

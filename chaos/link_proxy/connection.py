@@ -38,7 +38,7 @@ _chance = random.Random()
 class CalleeConnection(asyncio.Protocol):
     """The proxy's connection to the callee."""
 
-    def __init__(self, inward: "CallerConnection") -> None:
+    def __init__(self, inward: CallerConnection) -> None:
         """Attach this connection to the caller's connection whose traffic it forwards."""
         self._inward = inward
         self._transport: asyncio.Transport | None = None
@@ -73,7 +73,7 @@ class CallerConnection(asyncio.Protocol):
     """A caller's connection to the proxy, which owns the matching connection to the callee."""
 
     def __init__(
-        self, link: ProxiedLink, open_now: "set[CallerConnection]", toxics: Toxics | None = None
+        self, link: ProxiedLink, open_now: set[CallerConnection], toxics: Toxics | None = None
     ) -> None:
         """Create a proxied connection on a link between two services.
 

@@ -70,7 +70,7 @@ class HttpFramingParser:
         """Whether the current message ends only when the connection closes."""
         return self._at is _ParserState.UNTIL_CLOSE
 
-    def feed(self, data: bytes) -> "list[HttpMessageStart | HttpMessageEnd]":
+    def feed(self, data: bytes) -> list[HttpMessageStart | HttpMessageEnd]:
         """Parse ``data`` and return the message starts and ends in it, in order.
 
         Raises:
@@ -82,7 +82,7 @@ class HttpFramingParser:
             pass
         return found
 
-    def _step(self, found: "list[HttpMessageStart | HttpMessageEnd]") -> bool:
+    def _step(self, found: list[HttpMessageStart | HttpMessageEnd]) -> bool:
         """Parse the next part of a message. Return False if more data is needed."""
         match self._at:
             case _ParserState.HEAD:
@@ -98,7 +98,7 @@ class HttpFramingParser:
                     self._chunk_line(line, found)
                 return line is not None
 
-    def _body(self, found: "list[HttpMessageStart | HttpMessageEnd]") -> bool:
+    def _body(self, found: list[HttpMessageStart | HttpMessageEnd]) -> bool:
         taken = min(self._left, len(self._buffer))
         del self._buffer[:taken]
         self._left -= taken
@@ -109,7 +109,7 @@ class HttpFramingParser:
                 self._at = _ParserState.CHUNK_END
         return True
 
-    def _chunk_line(self, line: bytes, found: "list[HttpMessageStart | HttpMessageEnd]") -> None:
+    def _chunk_line(self, line: bytes, found: list[HttpMessageStart | HttpMessageEnd]) -> None:
         """Process a line of a chunked body: a chunk size, the end of a chunk, or a trailer."""
         if self._at is _ParserState.CHUNK_SIZE:
             self._left = _hexadecimal(line.split(b";", 1)[0].strip(b" \t"))
@@ -121,7 +121,7 @@ class HttpFramingParser:
         elif not line:
             self._end(found)
 
-    def _end(self, found: "list[HttpMessageStart | HttpMessageEnd]") -> None:
+    def _end(self, found: list[HttpMessageStart | HttpMessageEnd]) -> None:
         self._at = _ParserState.HEAD
         found.append(HttpMessageEnd())
 
@@ -135,7 +135,7 @@ class HttpFramingParser:
         del self._buffer[: end + 2]
         return line
 
-    def _head(self, found: "list[HttpMessageStart | HttpMessageEnd]") -> bool:
+    def _head(self, found: list[HttpMessageStart | HttpMessageEnd]) -> bool:
         if self._answers_to is None:
             # RFC 9112 §2.2: empty lines before a request are to be ignored.
             while self._buffer.startswith(b"\r\n"):
@@ -168,7 +168,7 @@ class HttpFramingParser:
         begun: HttpMessageStart,
         length: int | None,
         chunked: bool,
-        found: "list[HttpMessageStart | HttpMessageEnd]",
+        found: list[HttpMessageStart | HttpMessageEnd],
     ) -> None:
         if begun.status and self._has_no_body(begun.status):
             self._end(found)

@@ -61,9 +61,7 @@ class DeployScreen(ClosesOnce[None]):
         Binding("escape,d", "leave", "Incident", id="deploy.leave"),
     ]
 
-    def __init__(
-        self, store: "ScreenStore", hand: "ConsoleCommandSender", zone: tzinfo | None
-    ) -> None:
+    def __init__(self, store: ScreenStore, hand: ConsoleCommandSender, zone: tzinfo | None) -> None:
         super().__init__()
         self._store = store
         self._hand = hand
@@ -102,7 +100,7 @@ class DeployScreen(ClosesOnce[None]):
         self._painted = None
         self.set_class(self.size.height < COMPACT_BELOW_HEIGHT, "short")
 
-    def paint(self, store: "ScreenStore", _now_ns: int) -> None:
+    def paint(self, store: ScreenStore, _now_ns: int) -> None:
         """Draw the current deployment status. Returns early if nothing has changed."""
         state, chosen = store.shown, self.chosen
         if self._painted is not None and self._painted == (state, chosen):

@@ -83,7 +83,7 @@ class HistoryScreen(ClosesOnce[None]):
         self._list.border_title, self._story.border_title = "past incidents", "summary"
         self._read()
 
-    def paint(self, store: "ScreenStore", now_ns: int) -> None:
+    def paint(self, store: ScreenStore, now_ns: int) -> None:
         """Draw the past incidents and the selected one's timeline. Cheap if nothing has changed."""
         chosen, width = self.chosen, self.size.width
         self._top.show([list_top(len(self._found), len(self._all), self._said, store, width)])
@@ -109,7 +109,7 @@ class HistoryScreen(ClosesOnce[None]):
             return self._list.chosen
         return keys[0] if keys else ""
 
-    def chosen_text(self, _state: "ScreenState") -> str:
+    def chosen_text(self, _state: ScreenState) -> str:
         """Return the selected incident's full timeline, for the clipboard."""
         return "\n".join(line.text.rstrip() for line in self._stories.get(self._wanted, ()))
 
@@ -164,7 +164,7 @@ class HistoryScreen(ClosesOnce[None]):
         self._all = [row for row in rows if row.status not in UNCONFIRMED_STATUSES]
         self._find(self._search.value)
 
-    def _show(self, recording: "StreamRecording", key: str) -> None:
+    def _show(self, recording: StreamRecording, key: str) -> None:
         self._said = ""
         if recording.frames and self.is_current:
             self.post_message(View.ReplayRequested(recording, key))

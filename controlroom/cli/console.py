@@ -78,7 +78,7 @@ def run(args: argparse.Namespace) -> int:
     return _show(args, place)
 
 
-def _show_all(args: argparse.Namespace, known: "KnownFleets") -> int:
+def _show_all(args: argparse.Namespace, known: KnownFleets) -> int:
     """Show the list of all known fleets, from which the user can open each one."""
     from controlroom.shared.fleet_poller import FleetPoller
 
@@ -112,7 +112,7 @@ def _terminal_error() -> str:
     return "" if is_one else "the output is not a terminal; use --plain for a pipe"
 
 
-def _console_target(args: argparse.Namespace, place: StreamSource) -> "ConsoleTarget":
+def _console_target(args: argparse.Namespace, place: StreamSource) -> ConsoleTarget:
     """Bundle the engine or recording to display with the callbacks that the console needs.
 
     The callbacks open past incidents, answer the user's questions and set service aliases.
@@ -160,7 +160,7 @@ def _ledger_source(args: argparse.Namespace, place: StreamSource) -> Path:
     return place.paths().private
 
 
-def _name_sender(args: argparse.Namespace, place: StreamSource) -> "AliasSetter | None":
+def _name_sender(args: argparse.Namespace, place: StreamSource) -> AliasSetter | None:
     """Return the callback that sets a service alias, or None if the settings are on another machine."""
     if not isinstance(place, EngineLocator) or (args.connect and args.run_dir is None):
         return None
@@ -203,7 +203,7 @@ def _keymap(keys: Path | None) -> dict[str, str]:
     return read_keymap(path, remappable_key_ids()) if keys or path.exists() else {}
 
 
-async def run_until_exit(console: "ConsoleApp") -> "ExitChoice | None":
+async def run_until_exit(console: ConsoleApp) -> ExitChoice | None:
     """Run the console until the user quits or a signal arrives, then restore the terminal."""
     # Windows has no signal handlers in asyncio, and only some of these signals.
     with suppress(NotImplementedError):

@@ -1,14 +1,10 @@
 """Base class for screens that must close only once, even if several key presses are queued."""
 
-from typing import TypeVar
-
 from textual.await_complete import AwaitComplete
 from textual.screen import Screen
 
-Result = TypeVar("Result")
 
-
-class ClosesOnce(Screen[Result]):
+class ClosesOnce[Result](Screen[Result]):
     """A screen whose ``dismiss`` never closes another screen.
 
     Textual's ``dismiss`` closes whichever screen is on top. A second key press that was queued when

@@ -48,9 +48,7 @@ class FleetsScreen(Screen[None]):
             super().__init__()
             self.key = key
 
-    def __init__(
-        self, watch: "FleetPoller", unix_ms: Callable[[], int], zone: tzinfo | None
-    ) -> None:
+    def __init__(self, watch: FleetPoller, unix_ms: Callable[[], int], zone: tzinfo | None) -> None:
         super().__init__()
         self._watch = watch
         self._unix_ms = unix_ms
@@ -108,13 +106,13 @@ class FleetScreen(ClosesOnce[None], MainScreen):
         Binding("escape,f", "leave", "All fleets", id="fleets.back"),
     ]
 
-    def __init__(self, key: str, name: str, watch: "FleetPoller", zone: tzinfo | None) -> None:
+    def __init__(self, key: str, name: str, watch: FleetPoller, zone: tzinfo | None) -> None:
         super().__init__(zone)
         self._key = key
         self._called = name
         self._watch = watch
 
-    def banners(self, store: "ScreenStore", now_ns: int, width: int) -> "list[StyledLine]":
+    def banners(self, store: ScreenStore, now_ns: int, width: int) -> list[StyledLine]:
         """Return the banners, headed by this fleet's name and any other fleet that needs attention."""
         others = [row for row in self._watch.rows() if row.key != self._key]
         return [

@@ -60,7 +60,7 @@ class Panel(Widget, can_focus=True):
     class Opened(Message):
         """Message posted when the user opens the selected item."""
 
-        def __init__(self, panel: "Panel") -> None:
+        def __init__(self, panel: Panel) -> None:
             super().__init__()
             self.panel = panel
 

@@ -60,11 +60,11 @@ class PastScreen(ClosesOnce[None], MainScreen):
             )
         )
 
-    def _follow(self, store: "ScreenStore", now_ns: int) -> None:
+    def _follow(self, store: ScreenStore, now_ns: int) -> None:
         """Stay on the replayed incident, and announce nothing."""
         self.context.selection.key = self._incident
 
-    def paint(self, store: "ScreenStore", now_ns: int) -> None:
+    def paint(self, store: ScreenStore, now_ns: int) -> None:
         """Draw the past incident at the playback position.
 
         ``store`` holds the live state, which is used only for the banner about a current incident.
@@ -73,7 +73,7 @@ class PastScreen(ClosesOnce[None], MainScreen):
         self.playback.tick(now_ns)
         super().paint(self.playback.store, now_ns)
 
-    def banners(self, store: "ScreenStore", now_ns: int, width: int) -> "list[StyledLine]":
+    def banners(self, store: ScreenStore, now_ns: int, width: int) -> list[StyledLine]:
         """Return the playback bar and the status of the live incident, if any."""
         assert self._live is not None, "paint sets the live store first"
         return scrub_lines(self.playback, self._live, width, self.context.zone)

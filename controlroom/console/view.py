@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import tzinfo
 from functools import partial
-from typing import ClassVar, Generic, NamedTuple, TypeVar
+from typing import ClassVar, NamedTuple
 
 from textual.message import Message
 from textual.widget import Widget
@@ -19,8 +19,6 @@ from engine.stream.queries import QueryFailed, QuerySource, StreamQuery
 from engine.stream.recording import StreamRecording
 from engine.stream.state import ScreenState
 
-Query = TypeVar("Query", bound=StreamQuery)
-Answer = TypeVar("Answer")
 HistoryOpener = Callable[[], PastIncidents]
 """Opens the displayed engine's ledger. Raises ``ValueError`` if it cannot."""
 
@@ -116,9 +114,9 @@ class View(Widget):
         """Switch to the view ``name`` and select the item ``subject`` in it."""
         self.post_message(self.Requested(name, subject))
 
-    def poll(
+    def poll[Query: StreamQuery, Answer](
         self, ask: Callable[[Query], Awaitable[Answer]], every_s: float
-    ) -> "PolledQuery[Query, Answer]":
+    ) -> PolledQuery[Query, Answer]:
         """Return a query that is sent with ``ask`` and repeated while the view is visible.
 
         With an infinite ``every_s``, each query is sent only once.
@@ -145,7 +143,7 @@ class View(Widget):
         return self.outer_size, self.context.selection.key, panels
 
 
-class PolledQuery(Generic[Query, Answer]):
+class PolledQuery[Query: StreamQuery, Answer]:
     """The newest answer to the query that a view displays. At most one request is in flight."""
 
     def __init__(

@@ -87,7 +87,7 @@ class DisplayedIncident(NamedTuple):
         return self.row.started_ms if self.row is not None else self.opened_ms
 
     @classmethod
-    def of(cls, row: IncidentRow, state: ScreenState) -> "DisplayedIncident":
+    def of(cls, row: IncidentRow, state: ScreenState) -> DisplayedIncident:
         """Collect the data of ``row`` from ``state``, which has the timeline of only one incident."""
         brief = brief_of(row)
         timeline = state.timeline if row is state.incident else ()
@@ -97,7 +97,7 @@ class DisplayedIncident(NamedTuple):
         )
 
     @classmethod
-    def of_details(cls, details: IncidentDetails) -> "DisplayedIncident":
+    def of_details(cls, details: IncidentDetails) -> DisplayedIncident:
         """Collect the data from the answer to an ``IncidentQuery``."""
         it = details.incident
         return cls(

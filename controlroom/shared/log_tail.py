@@ -26,7 +26,7 @@ class LogTail(NamedTuple):
     skipped: int = 0
     empty_reason: str = ""
 
-    def extended(self, page: LogPage) -> "LogTail":
+    def extended(self, page: LogPage) -> LogTail:
         """Return the tail with the lines of ``page`` appended."""
         # What does not fit into the first page is older than the tail, so it is not a gap.
         skipped = page.skipped if self.cursor else 0

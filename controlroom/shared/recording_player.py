@@ -75,7 +75,7 @@ class RecordingSource:
         """
         raise EngineUnavailable("this is a replay: commands are disabled")
 
-    def link(self, on_event: Callable[[LinkEvent], None]) -> "ReplayLink":
+    def link(self, on_event: Callable[[LinkEvent], None]) -> ReplayLink:
         """Create a connection that plays the recording to ``on_event``."""
         return ReplayLink(self._recording, on_event, self._monotonic_ns, self._longest_s)
 

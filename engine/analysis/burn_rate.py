@@ -88,7 +88,7 @@ class BurnRate:
         """Return the number of bad requests in the last ``minutes``."""
         return 0 if self._first_min is None else self._since(self._bad, minutes)
 
-    def _since(self, totals: "array[int]", minutes: int) -> int:
+    def _since(self, totals: array[int], minutes: int) -> int:
         assert self._first_min is not None
         size, before = len(totals), self._now_min - minutes
         # The count before the first minute is 0.

@@ -72,7 +72,7 @@ def _seconds(
         at = datetime.strptime(f"{last.year} {syslog}", "%Y %b %d %H:%M:%S").astimezone()
         # A December line in a file last written in January belongs to the previous year.
         return (at if at <= last + timedelta(days=1) else at.replace(year=at.year - 1)).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

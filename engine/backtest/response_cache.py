@@ -63,7 +63,7 @@ class PrometheusResponseCache:
         note = self.folder / UNFINISHED
         try:
             found = msgspec.json.decode(note.read_bytes(), type=_Unfinished)
-        except (OSError, msgspec.DecodeError, UnicodeDecodeError):
+        except OSError, msgspec.DecodeError, UnicodeDecodeError:
             found = None
         if found is not None and found.is_meant(label, span):
             return TimeChunk(found.from_s, found.to_s)
@@ -83,7 +83,7 @@ class PrometheusResponseCache:
         try:
             with gzip.open(self._place(asked, stretch, step_s)) as file:
                 body = file.read(MAX_RESPONSE_BYTES + 1)
-        except (OSError, EOFError, zlib.error):
+        except OSError, EOFError, zlib.error:
             return None
         return body if len(body) <= MAX_RESPONSE_BYTES else None
 

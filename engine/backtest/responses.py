@@ -76,7 +76,7 @@ class SampleGrid(NamedTuple):
         for place, at_s in enumerate(self.times_s):
             yield float(at_s), self.values[:, place]
 
-    def end(self, steps: int) -> "SampleGrid":
+    def end(self, steps: int) -> SampleGrid:
         """Return a copy of the sample matrix with only its last ``steps`` time steps."""
         return SampleGrid(self.signals, self.times_s[-steps:], self.values[:, -steps:])
 

@@ -297,7 +297,7 @@ def _earlier_days(rate: Samples, steps: NDArray[np.intp], day: int) -> NDArray[n
     found = ordered[middle, np.arange(len(steps))]
     if len(rows) == 7:
         found = np.fmin(found, rows[-1])
-    return np.where(np.isfinite(found), found, fallback)
+    return np.asarray(np.where(np.isfinite(found), found, fallback), np.float64)
 
 
 def _is_scraped_less(history: FleetHistory, service: str, steps: NDArray[np.intp]) -> _Flags:

@@ -112,7 +112,7 @@ def zone_suffix(text: str) -> str | None:
 def _named_zone(name: str) -> tzinfo | None:
     try:
         return ZoneInfo(name) if _ZONE_NAME.fullmatch(name) else None
-    except (ZoneInfoNotFoundError, OSError, ValueError):
+    except ZoneInfoNotFoundError, OSError, ValueError:
         return None
 
 
@@ -143,7 +143,7 @@ def _iso(text: str) -> datetime | None:
 def _seconds(found: datetime, zone: tzinfo | None) -> float | None:
     try:
         return (found if found.tzinfo else found.replace(tzinfo=zone)).timestamp()
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return None
 
 

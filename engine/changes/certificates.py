@@ -25,7 +25,7 @@ def describe_certificates(pem: bytes) -> tuple[str, str] | None:
                 f"subject: {it.subject.rfc4514_string()}",
                 f"issuer: {it.issuer.rfc4514_string()}",
             )
-        except (ValueError, x509.InvalidVersion):
+        except ValueError, x509.InvalidVersion:
             lines.append("a certificate that is not valid")
             continue
         with suppress(x509.ExtensionNotFound, x509.DuplicateExtension, ValueError):

@@ -79,6 +79,6 @@ def _helm_secrets(release: Part | None) -> dict[str, str]:
     """Return the digest of each Secret that a Helm release deploys, by kind and name."""
     try:
         digests: dict[str, str] = dict(json.loads(release.content)) if release else {}
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return {}
     return {name: it for name, it in digests.items() if name.startswith("Secret ")}

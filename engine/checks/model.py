@@ -301,7 +301,7 @@ class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     tested: tuple[str, ...] = ()
     """The services that the last run has covered, if the collector cannot cover all."""
 
-    def because(self, limitation: Limitation) -> "CollectorStatus":
+    def because(self, limitation: Limitation) -> CollectorStatus:
         """Return this status with ``limitation`` as the reason why its checks cannot run."""
         return msgspec.structs.replace(self, error=limitation.text, limitation=limitation)
 

@@ -2,7 +2,6 @@
 
 from contextlib import suppress
 from pathlib import Path
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -13,10 +12,9 @@ from engine.host.readings import reading
 
 MAX_BYTES = 16 << 20
 SAVE_INTERVAL_MS = 600_000
-T = TypeVar("T")
 
 
-class StoredValue(Generic[T]):
+class StoredValue[T]:
     """A JSON file that is written at once after an important change, and rarely otherwise."""
 
     def __init__(self, directory: Path | None, name: str, kind: type[T]) -> None:

@@ -78,7 +78,7 @@ class ProxyServer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
         """Whether the proxy sends new requests to this server."""
         return self.is_ready and self.weight > 0
 
-    def shares_backend(self, other: "ProxyServer") -> bool:
+    def shares_backend(self, other: ProxyServer) -> bool:
         """Check whether ``other`` is another server of the same backend."""
         backends = {(it.proxy, it.name.partition("/")[0]) for it in (self, other)}
         return len(backends) == 1 and other.name != self.name

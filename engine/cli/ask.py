@@ -136,8 +136,8 @@ def _read_diff(args: argparse.Namespace) -> str:
 
 def _answer(
     args: argparse.Namespace,
-    known: "AnswerFacts",
-    library: "EvidenceLookup",
+    known: AnswerFacts,
+    library: EvidenceLookup,
     given: str,
     folder: Path | None,
 ) -> None:
@@ -179,7 +179,7 @@ def _answer(
     order = build_llm_request(known, task, services, given=given, ours=first, strong=args.strong)
     scribe = llm_worker_socket(folder)
 
-    def by_model() -> "CitedAnswer | None":
+    def by_model() -> CitedAnswer | None:
         is_question = task is LlmTask.ANSWER and parse_evidence_id(" ".join(args.question)) is None
         if is_question and folder is not None and scribe is not None:
             from engine.assistant.investigations.questions import investigate_question
@@ -215,8 +215,8 @@ def _explain_line(args: argparse.Namespace) -> None:
 
 
 def _reworded(
-    ours: "CitedAnswer", order: "LlmRequest", worker_socket: Path | None, more: "More"
-) -> "CitedAnswer | None":
+    ours: CitedAnswer, order: LlmRequest, worker_socket: Path | None, more: More
+) -> CitedAnswer | None:
     """Return the rule-based answer with the LLM's description of the evidence, or None on failure."""
     from engine.assistant.ask.rewriting import merge_llm_text
 
@@ -225,7 +225,7 @@ def _reworded(
 
 
 def _print_answer(
-    ours: "CitedAnswer", by_model: "Callable[[], CitedAnswer | None] | None", *, as_json: bool
+    ours: CitedAnswer, by_model: Callable[[], CitedAnswer | None] | None, *, as_json: bool
 ) -> None:
     """Print the LLM's answer, or the given rule-based answer if the LLM gives none.
 
@@ -247,7 +247,7 @@ def _print_answer(
         _show(ours)
 
 
-def _ask_llm(order: "LlmRequest", scribe: Path | None, more: "More") -> "LlmAnswer | None":
+def _ask_llm(order: LlmRequest, scribe: Path | None, more: More) -> LlmAnswer | None:
     """Send a request through the LLM worker's socket and return the response, or None on failure.
 
     The socket is None if there is no LLM. The reason for a failure goes to standard error. The
@@ -271,7 +271,7 @@ def _report_failure(why: str) -> None:
     print(f"showing the built-in answer instead of an LLM answer: {why}", file=sys.stderr)
 
 
-def _show_evidence(lines: "Iterable[str]", *, as_json: bool) -> None:
+def _show_evidence(lines: Iterable[str], *, as_json: bool) -> None:
     from engine.assistant.ask.answer import CitedAnswer, Part, Statement
     from engine.incidents.postmortem.escaping import plain
 
@@ -282,14 +282,14 @@ def _show_evidence(lines: "Iterable[str]", *, as_json: bool) -> None:
     _write_json(CitedAnswer((first,), (Part("", tuple(rest)),)))
 
 
-def _write_json(answer: "CitedAnswer") -> None:
+def _write_json(answer: CitedAnswer) -> None:
     print(msgspec.json.format(msgspec.json.encode(answer)).decode())
 
 
 # --- Terminal output ------------------------------------------------------------------------------
 
 
-def _show(answer: "CitedAnswer") -> int:
+def _show(answer: CitedAnswer) -> int:
     """Print ``answer`` and return the number of lines printed."""
     from engine.assistant.ask.answer import format_answer
 

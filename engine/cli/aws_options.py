@@ -41,7 +41,7 @@ def add_aws_arguments(parser: argparse.ArgumentParser, verb: str) -> None:
     )
 
 
-def aws_scope(args: argparse.Namespace, exit_code: int, *excluded: str) -> "AwsConfig | None":
+def aws_scope(args: argparse.Namespace, exit_code: int, *excluded: str) -> AwsConfig | None:
     """Return the selected scope, or None without ``--aws``. It cannot be used with the ``excluded`` options.
 
     Raises:

@@ -300,17 +300,17 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
 class _BacktestJob(NamedTuple):
     """One time slice of the backtest's metrics history, to be analysed in a worker process."""
 
-    grid: "SampleGrid"
+    grid: SampleGrid
     """The samples of the slice, preceded by those that provide the baseline."""
-    fleet: "BacktestFleet"
+    fleet: BacktestFleet
     step_s: float
     from_s: float
-    changes: tuple["ChangeEvent", ...]
-    lines: tuple["CountedLogLine", ...] = ()
+    changes: tuple[ChangeEvent, ...]
+    lines: tuple[CountedLogLine, ...] = ()
     """Log line counts, from the first sample onwards."""
 
 
-def _source_coverage(source: str, times: Iterable[float]) -> list["SourceCoverage"]:
+def _source_coverage(source: str, times: Iterable[float]) -> list[SourceCoverage]:
     """Return how far back a backtest input such as alerts or releases goes: its earliest timestamp."""
     from engine.backtest.source_coverage import SourceCoverage
 
@@ -318,8 +318,8 @@ def _source_coverage(source: str, times: Iterable[float]) -> list["SourceCoverag
 
 
 def _analyze_all(
-    past: "DownloadedHistory", history: "FleetHistory", lines: Sequence["CountedLogLine"]
-) -> list["BacktestIncident"]:
+    past: DownloadedHistory, history: FleetHistory, lines: Sequence[CountedLogLine]
+) -> list[BacktestIncident]:
     """Run the anomaly detector on all time slices of the history in parallel, and merge the results."""
     from engine.backtest.analysis import BacktestFleet, merge_recurrences
     from engine.backtest.log_counts import lines_between
@@ -350,15 +350,13 @@ def _analyze_all(
     return merge_recurrences(found, history.step_s)
 
 
-def _analyze_chunk(job: _BacktestJob) -> list["BacktestIncident"]:
+def _analyze_chunk(job: _BacktestJob) -> list[BacktestIncident]:
     from engine.backtest.analysis import detect_incidents
 
     return detect_incidents([job.grid], job.lines, job.fleet, job.changes, job.step_s, job.from_s)
 
 
-def _grid(
-    past: "DownloadedHistory", kept: "PrometheusResponseCache", stretch: "TimeChunk"
-) -> "SampleGrid":
+def _grid(past: DownloadedHistory, kept: PrometheusResponseCache, stretch: TimeChunk) -> SampleGrid:
     from engine.backtest.responses import build_sample_grid
 
     plan = past.plan
@@ -371,17 +369,17 @@ def _grid(
 
 
 def _fleet_history(
-    past: "DownloadedHistory",
-    kept: "PrometheusResponseCache",
-    releases: Sequence["ChangeEvent"],
-    starts: Sequence["ChangeEvent"],
-) -> "FleetHistory":
+    past: DownloadedHistory,
+    kept: PrometheusResponseCache,
+    releases: Sequence[ChangeEvent],
+    starts: Sequence[ChangeEvent],
+) -> FleetHistory:
     """Load the downloaded metrics of the whole period, and add the fleet's events."""
     from engine.backtest.fleet_history import FleetHistory, join_grids
     from engine.backtest.proposals import looks_stateful
     from engine.backtest.workload_history import SCALED
 
-    def grids() -> Iterator["SampleGrid"]:
+    def grids() -> Iterator[SampleGrid]:
         progress, began_s = _BacktestProgress("periods loaded"), time.monotonic()
         progress.begin(total := len(stretches))
         for done, stretch in enumerate(stretches, 1):
@@ -405,8 +403,8 @@ def _fleet_history(
 
 
 def _alerts_and_starts(
-    past: "DownloadedHistory", kept: "PrometheusResponseCache", names: "ServiceNames"
-) -> tuple[list["PastAlert"], list[str], list["ChangeEvent"]]:
+    past: DownloadedHistory, kept: PrometheusResponseCache, names: ServiceNames
+) -> tuple[list[PastAlert], list[str], list[ChangeEvent]]:
     """Return the past alerts and service starts that the downloaded Prometheus history shows.
 
     Returns:
@@ -440,12 +438,12 @@ def _alerts_and_starts(
 
 def _basis(
     url: str,
-    past: "DownloadedHistory",
-    asked: "TimeChunk",
+    past: DownloadedHistory,
+    asked: TimeChunk,
     notes: Sequence[str],
-    reached: Sequence["SourceCoverage"],
-    history: "FleetHistory",
-) -> "BacktestDataBasis":
+    reached: Sequence[SourceCoverage],
+    history: FleetHistory,
+) -> BacktestDataBasis:
     from engine.backtest.report import BacktestDataBasis
 
     plan, left_out = past.plan, [str(it) for it in past.left_out]
@@ -474,7 +472,7 @@ def _basis(
     )
 
 
-def _write(report: "BacktestReport", outs: Sequence[Path]) -> None:
+def _write(report: BacktestReport, outs: Sequence[Path]) -> None:
     from engine.backtest.report import as_json, render_html, render_markdown
 
     for path in outs:
@@ -489,12 +487,12 @@ def _write(report: "BacktestReport", outs: Sequence[Path]) -> None:
 
 
 def _settings(
-    server: "PrometheusConfig",
-    past: "DownloadedHistory",
-    kept: "PrometheusResponseCache",
-    found: Sequence["ComparedIncident"],
-    starts: Sequence["ChangeEvent"],
-    told: Sequence["PastAlert"],
+    server: PrometheusConfig,
+    past: DownloadedHistory,
+    kept: PrometheusResponseCache,
+    found: Sequence[ComparedIncident],
+    starts: Sequence[ChangeEvent],
+    told: Sequence[PastAlert],
     label: str,
 ) -> str:
     """Return the text of a TOML settings file that is recommended for the backtested services."""

@@ -37,7 +37,7 @@ class BacktestInputs:
         """Notes on input that was skipped or had to be guessed."""
         self.read(ServiceNames(()))
 
-    def read(self, names: "ServiceNames") -> tuple[list["ChangeEvent"], list["PastAlert"]]:
+    def read(self, names: ServiceNames) -> tuple[list[ChangeEvent], list[PastAlert]]:
         """Return the past releases and on-call pages, matched to the given monitored services."""
         from engine.backtest.tables import changes_in, pages_in
         from engine.backtest.tags import releases_in
@@ -89,13 +89,13 @@ def _text(path: Path) -> str:
 class LocalHistory(NamedTuple):
     """Log lines and service starts that this machine recorded during the backtest period."""
 
-    lines: Sequence["CountedLogLine"]
-    starts: Sequence["ChangeEvent"]
-    reached: Sequence["SourceCoverage"]
+    lines: Sequence[CountedLogLine]
+    starts: Sequence[ChangeEvent]
+    reached: Sequence[SourceCoverage]
 
 
 def read_local_history(
-    logs: Sequence[str], kinds: Sequence[str], names: "ServiceNames", from_s: int, to_s: int
+    logs: Sequence[str], kinds: Sequence[str], names: ServiceNames, from_s: int, to_s: int
 ) -> LocalHistory:
     """Read this machine's log lines and service starts between ``from_s`` and ``to_s``, for a backtest.
 
@@ -137,7 +137,7 @@ def _path(said: str) -> Path:
     return Path(said.partition("=")[2] or said)
 
 
-def _service_of_log(said: str, names: "ServiceNames") -> str:
+def _service_of_log(said: str, names: ServiceNames) -> str:
     """Return the service that writes the log file named in a ``--log`` argument.
 
     The argument is ``SERVICE=PATH`` or ``PATH``. In the second form, the service is guessed from

@@ -157,7 +157,7 @@ def run(args: argparse.Namespace) -> int:
     return _connect_machine(args) if scope is None else _connect_account(args, scope)
 
 
-def _connect_account(args: argparse.Namespace, scope: "AwsConfig") -> int:
+def _connect_account(args: argparse.Namespace, scope: AwsConfig) -> int:
     from engine.cli.connect_aws import print_policies, write_account_settings
     from engine.config.discovery.settings_text import is_last_requested_mode
 
@@ -197,7 +197,7 @@ def _connect_machine(args: argparse.Namespace) -> int:
 
     results: list[DiscoveryResult] = []
 
-    def tell(looked: "DiscoveryResult") -> None:
+    def tell(looked: DiscoveryResult) -> None:
         results.append(looked)
         print(*tool_status_lines(looked), sep="\n", file=progress, flush=True)
 
@@ -278,14 +278,14 @@ def _start(args: argparse.Namespace, *, again: bool) -> int:
     return launch_engine(args.file, args, again=again)
 
 
-def _configured_services(file: Path) -> "list[DiscoveredService]":
+def _configured_services(file: Path) -> list[DiscoveredService]:
     """Return the services in the settings ``file``. ``add_to_settings`` reports errors in the file."""
     from engine.config.loader import read_settings
     from engine.platforms.discovered import DiscoveredService
 
     try:
         manifest = read_settings(file)[1]
-    except (Malformed, OSError):
+    except Malformed, OSError:
         return []
     return [
         DiscoveredService(name=it.name, place="", resource={}, aliases=tuple(it.aliases))
@@ -293,18 +293,18 @@ def _configured_services(file: Path) -> "list[DiscoveredService]":
     ]
 
 
-def _configured_sites(file: Path) -> "Sequence[SiteConfig]":
+def _configured_sites(file: Path) -> Sequence[SiteConfig]:
     from engine.checks.sites.settings import SiteConfig
     from engine.config.loader import read_settings
 
     try:
         checks = read_settings(file)[0].checks
-    except (Malformed, OSError):
+    except Malformed, OSError:
         return ()
     return checks.site if checks.map and checks.enabled else [SiteConfig("*", ())]
 
 
-def _watched(args: argparse.Namespace, found: "ScanResult") -> "Sequence[KubernetesConfig]":
+def _watched(args: argparse.Namespace, found: ScanResult) -> Sequence[KubernetesConfig]:
     """Return the watched namespaces of the settings file, or those that a new file would have."""
     from engine.config.loader import read_settings
     from engine.integrations.kubernetes.scope_tables import namespaces_to_watch
@@ -317,7 +317,7 @@ def _watched(args: argparse.Namespace, found: "ScanResult") -> "Sequence[Kuberne
         raise CommandError(f"{error}; or choose another settings file", exit_code=2) from None
 
 
-def _offer_accounts(args: argparse.Namespace, found: "ScanResult") -> None:
+def _offer_accounts(args: argparse.Namespace, found: ScanResult) -> None:
     from engine.cli.instance_config import data_dir_for
     from engine.cli.monitoring_accounts import offer_monitoring_accounts
     from engine.core.paths import DataPaths
@@ -332,7 +332,7 @@ def _print_lines(*lines: str) -> None:
 
 async def discovery_scope(
     args: argparse.Namespace, questions: TerminalPrompter
-) -> "DiscoveryOptions":
+) -> DiscoveryOptions:
     """Return where to discover services. Ask the user before including a remote cluster or Docker host."""
     from engine.integrations.docker.find import docker_host
     from engine.integrations.kubernetes.find import kubernetes_context
@@ -377,9 +377,9 @@ async def discovery_scope(
 
 def _write(
     args: argparse.Namespace,
-    found: "ScanResult",
+    found: ScanResult,
     questions: TerminalPrompter,
-    where: "DiscoveryOptions",
+    where: DiscoveryOptions,
 ) -> None:
     from engine.config.discovery.known_problems import known_problem_lines, known_problems_text
     from engine.config.discovery.processes import taken_ports
@@ -412,7 +412,7 @@ def _write(
     )
 
 
-def _fleet_name(services: Sequence["DiscoveredService"]) -> str:
+def _fleet_name(services: Sequence[DiscoveredService]) -> str:
     """Return the Compose project or namespace that all services share, or else the host name."""
     places = {it.place.partition(" ")[2] for it in services}
     return (places.pop() if len(places) == 1 else "") or socket.gethostname().partition(".")[0]
@@ -428,9 +428,7 @@ def _job_lines() -> list[str]:
     return ["scheduled jobs, which are monitored but never run:", *lines, ""] if lines else []
 
 
-def _configured_probe(
-    file: Path, found: "ScanResult"
-) -> "tuple[DiscoveredEntryPoint | None, bool]":
+def _configured_probe(file: Path, found: ScanResult) -> tuple[DiscoveredEntryPoint | None, bool]:
     """Return the synthetic probe to use, and whether the settings ``file`` lists calls between services.
 
     The probe comes from the file or, if the file has none, from the discovery result ``found``.
@@ -442,7 +440,7 @@ def _configured_probe(
 
     try:
         settings, manifest, _ = read_settings(file)
-    except (Malformed, OSError):
+    except Malformed, OSError:
         return found.promise, False
     promise, has_calls = settings.promise, bool(manifest.call)
     if promise is None:
@@ -453,7 +451,7 @@ def _configured_probe(
     return DiscoveredEntryPoint(promise.url, who, host, warning=warning), has_calls
 
 
-def _probe_warning(written: "ProbeConfig", found: "ScanResult", known: Container[str] = ()) -> str:
+def _probe_warning(written: ProbeConfig, found: ScanResult, known: Container[str] = ()) -> str:
     """Return a warning if the synthetic probe in the settings fails and discovery found a better one.
 
     ``written`` is the probe in the settings, and ``found`` is the discovery result.
@@ -485,7 +483,7 @@ def _probe_warning(written: "ProbeConfig", found: "ScanResult", known: Container
 
 def add_to_settings(
     args: argparse.Namespace,
-    found: "ScanResult",
+    found: ScanResult,
     questions: TerminalPrompter,
     *,
     notes_problems: bool = False,

@@ -145,7 +145,7 @@ def format_finding(finding: DoctorFinding, *, plain: bool) -> str:
 
 def examine() -> Iterator[DoctorFinding]:
     """Check Python, packages and server programs on this machine, starting with the most basic."""
-    yield _python()
+    yield DoctorFinding("Python", DoctorStatus.OK, platform.python_version())
     yield _packages()
     if sys.platform != "linux":
         yield _extra("window", *EXTRAS["window"])
@@ -157,21 +157,6 @@ def examine() -> Iterator[DoctorFinding]:
     yield from _check_demo()
     for extra, (purpose, packages) in EXTRAS.items():
         yield _extra(extra, purpose, packages)
-
-
-def _python() -> DoctorFinding:
-    version = platform.python_version()
-    if (3, 11) <= sys.version_info < (3, 15):
-        return DoctorFinding("Python", DoctorStatus.OK, version)
-    hint = "make clean && make venv PYTHON=python3.11"
-    if INSTALLED:
-        hint = (
-            "reinstall with a supported Python: uvx --python 3.11, or pipx install --python "
-            "python3.11"
-        )
-    return DoctorFinding(
-        "Python", DoctorStatus.MISSING, f"found {version}, but 3.11 to 3.14 is required", hint
-    )
 
 
 def _packages() -> DoctorFinding:
@@ -262,6 +247,8 @@ def _extra(extra: str, purpose: str, packages: tuple[str, ...]) -> DoctorFinding
     hint = f".venv/bin/python -m pip install --require-hashes -r requirements/{extra}.txt"
     if INSTALLED:
         hint = install_command((extra,))
+    if "onnxruntime" in absent and sys.version_info >= (3, 15):
+        hint = "install with Python 3.14, because onnxruntime has no build for a later version"
     return DoctorFinding(
         purpose, DoctorStatus.OPTIONAL, f"not installed: {', '.join(absent)}", hint
     )

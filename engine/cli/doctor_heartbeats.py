@@ -21,7 +21,7 @@ def examine_heartbeats(root: Path) -> Iterator[DoctorFinding]:
     paths = DataPaths(root)
     try:
         settings = settings_of(paths)
-    except (OSError, Malformed):
+    except OSError, Malformed:
         return  # Other checks report unreadable settings.
     if settings is None or not (jobs := [it for it in settings.checks.heartbeat if not it.files]):
         return

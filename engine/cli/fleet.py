@@ -305,7 +305,7 @@ def _original_settings_path(paths: DataPaths) -> Path | None:
         return Path(
             read_bounded_text(paths.settings_place, MAX_PATH_BYTES, "restart the engine").strip()
         )
-    except (OSError, Malformed):
+    except OSError, Malformed:
         return None
 
 

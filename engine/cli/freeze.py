@@ -86,7 +86,7 @@ def run(args: argparse.Namespace) -> int:
         )
     except (Malformed, KeyFileError) as error:
         raise CommandError(str(error)) from None
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         where = ":".join(map(str, args.actuator)) if args.actuator else paths.root
         raise CommandError(
             f"the actuator of {where} does not respond. Check that it is running"
@@ -193,7 +193,7 @@ async def _send_local(
     if not answer.refused:
         try:
             await _record(paths, operator, command.payload, frozen=freeze)
-        except (TimeoutError, OSError, Malformed):
+        except TimeoutError, OSError, Malformed:
             print(
                 "The message bus does not respond. This machine's actuator has applied "
                 "the command, but agents, consoles and other nodes may not have received "

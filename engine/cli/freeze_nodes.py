@@ -129,7 +129,7 @@ async def freeze_from_node(papers: NodeCredentials) -> int:
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             bus = await connect_to_bus(papers.paths, freeze.name)
-    except (TimeoutError, OSError, Malformed):
+    except TimeoutError, OSError, Malformed:
         print("No bus server responds, so no other node can be reached now.", file=sys.stderr)
         result = await freeze.spread(None)
     else:

@@ -366,7 +366,7 @@ def _write(target: str, text: str) -> None:
 # --- Single incident ------------------------------------------------------------------------------
 
 
-def _show_or_export(past: "IncidentHistory", key: str, args: argparse.Namespace) -> None:
+def _show_or_export(past: IncidentHistory, key: str, args: argparse.Namespace) -> None:
     from engine.incidents.postmortem.as_text import WIDTH
     from engine.incidents.postmortem.history import zone_at
     from engine.incidents.postmortem.log_examples import with_log_examples
@@ -420,7 +420,7 @@ def _template(path: Path | None) -> str | None:
         raise CommandError(str(error), exit_code=2) from None
 
 
-def _write_certificates(told: "Postmortem", ledger: Path, folder: Path) -> None:
+def _write_certificates(told: Postmortem, ledger: Path, folder: Path) -> None:
     """Write the certificates (the agents' signed decisions) of the postmortem ``told`` to ``folder``.
 
     The cluster configurations that are needed to verify them are written too.

@@ -58,7 +58,7 @@ def run(args: argparse.Namespace) -> int:
     return 0
 
 
-def _read_steps(ledger: Path, key: str) -> "list[Step]":
+def _read_steps(ledger: Path, key: str) -> list[Step]:
     from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
     from engine.consensus.ledger.replay import Replay
     from engine.consensus.state_machine import IncidentStateMachine

@@ -160,7 +160,7 @@ def _show_progress(text: str) -> None:
         print(text, file=sys.stderr, flush=True)
 
 
-def _inspection(args: argparse.Namespace) -> tuple["Inspection", str]:
+def _inspection(args: argparse.Namespace) -> tuple[Inspection, str]:
     """Inspect this machine or a recorded one. Also return what the user must know about a recording."""
     import asyncio
 

@@ -352,7 +352,7 @@ def _enable_linger(user: str) -> bool:
     argv = ["loginctl", "enable-linger"]
     try:
         subprocess.run(argv, capture_output=True, timeout=TIMEOUT_S, check=True)
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return Path("/var/lib/systemd/linger", user).exists()
     return True
 

@@ -45,7 +45,7 @@ def installed_units(paths: DataPaths, directory: Path = SYSTEM) -> InstalledUnit
             root = Path(argv[argv.index("--run-dir") + 1])
             if engine.exists() and root.samefile(paths.root):
                 return InstalledUnits(engine, actuator, Path(argv[1]).parent, tuple(argv[:2]))
-        except (OSError, ValueError, IndexError):
+        except OSError, ValueError, IndexError:
             continue  # This release did not write the unit, or its data directory is gone.
     return None
 

@@ -82,7 +82,7 @@ def read_active_config(paths: DataPaths) -> ActiveConfig | None:
                 constitution = store.epochs.constitution
             finally:
                 store.close()
-    except (LedgerDamaged, Malformed):
+    except LedgerDamaged, Malformed:
         # The engine reports the damage when it starts.
         return None
     changed = amendments_of(constitution)

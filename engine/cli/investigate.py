@@ -96,7 +96,7 @@ def run(args: argparse.Namespace) -> int:
     return 0 if record.report is not None else NO_REPORT
 
 
-def request_in_background(place: "Path | RemoteEngine", incident: str) -> str:
+def request_in_background(place: Path | RemoteEngine, incident: str) -> str:
     """Ask a local or remote engine to investigate ``incident``, and return a message for the user.
 
     Raises:
@@ -122,7 +122,7 @@ def _enqueue(place: Path, wanted: str | None, *, fallback_only: bool) -> str:
     )
 
 
-def _find_incident(place: Path, wanted: str | None) -> "tuple[Path, PastIncident]":
+def _find_incident(place: Path, wanted: str | None) -> tuple[Path, PastIncident]:
     """Return the ledger file and the selected incident."""
     from engine.incidents.postmortem.history import IncidentHistory, ledger_at
 

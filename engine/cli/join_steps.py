@@ -238,9 +238,7 @@ async def _discover_services(
     return services_in_file(file, name)
 
 
-def _with_unique_names(
-    seen: "ScanResult", node: str, taken: Mapping[ServiceName, str]
-) -> "ScanResult":
+def _with_unique_names(seen: ScanResult, node: str, taken: Mapping[ServiceName, str]) -> ScanResult:
     """Rename the services whose names another node uses, also in the calls between them."""
     names = {it.name: unique_service_name(it.name, node, taken) for it in seen.services}
     return msgspec.structs.replace(seen.renamed(names), promise=None)

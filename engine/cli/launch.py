@@ -214,7 +214,7 @@ def format_log_line(line: str) -> str:
     """Convert a JSON log line to readable text. Other lines are returned unchanged."""
     try:
         told = msgspec.json.decode(line, type=dict[str, object])
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return line
     why = told.get("why") or told.get("error")
     return f"{str(told.get('event', 'something')).replace('_', ' ')}{f': {why}' if why else ''}"

@@ -104,7 +104,7 @@ def _selected(cases: Sequence[KnownIncident], names: Sequence[str]) -> list[Know
 
 
 async def _measure(
-    args: argparse.Namespace, cases: "Sequence[PreparedCase]", results: "list[CaseResult]"
+    args: argparse.Namespace, cases: Sequence[PreparedCase], results: list[CaseResult]
 ) -> None:
     from engine.assistant.investigations.measurement import measure_case
     from engine.cli.temporary_llm_worker import temporary_llm_worker
@@ -130,13 +130,13 @@ async def _measure(
             print(_describe(result), file=sys.stderr if args.json else sys.stdout, flush=True)
 
 
-def _show_progress(record: "Investigation") -> None:
+def _show_progress(record: Investigation) -> None:
     if sys.stderr.isatty():
         line = f"{record.incident}: step {len(record.steps) + 1}" if record.status.is_active else ""
         print(f"\r\x1b[K{line}", end="", file=sys.stderr, flush=True)
 
 
-def _describe(result: "CaseResult") -> str:
+def _describe(result: CaseResult) -> str:
     record, width = result.investigation, min(terminal_width(PIPED_WIDTH), WIDEST)
     report = record.report
     answer = f"{report.service or 'no service'}: {report.conclusion}" if report else record.why
@@ -149,7 +149,7 @@ def _describe(result: "CaseResult") -> str:
     return "\n".join([f"{result.name}: {result.outcome} ({record.model}, {usage})", *details])
 
 
-def _summary(results: "Sequence[CaseResult]") -> str:
+def _summary(results: Sequence[CaseResult]) -> str:
     counts, total = Counter(it.outcome for it in results), len(results)
     records = [it.investigation for it in results]
     missed = [it for it in results if not it.agents_correct]

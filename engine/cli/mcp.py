@@ -95,7 +95,7 @@ def _add_tool_arguments(parser: argparse.ArgumentParser) -> None:
 def _unix_ms(text: str) -> int:
     try:
         at_ms = round(1_000 * datetime.fromisoformat(text).timestamp())
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         at_ms = 0
     if at_ms <= 0:
         raise argparse.ArgumentTypeError(f"{text!r} is not a time like 2026-03-01T14:05:00Z")
@@ -210,7 +210,7 @@ def _serve(args: argparse.Namespace) -> int:
 # --- MCP client -----------------------------------------------------------------------------------
 
 
-def _servers(args: argparse.Namespace) -> "Mapping[str, ExternalMcpServerConfig]":
+def _servers(args: argparse.Namespace) -> Mapping[str, ExternalMcpServerConfig]:
     from engine.config.loader import read_settings, settings_of
     from engine.core.aws.secret_store import AWS_SECRETS
     from engine.core.paths import DataPaths
@@ -233,7 +233,7 @@ def _servers(args: argparse.Namespace) -> "Mapping[str, ExternalMcpServerConfig]
     return settings.mcp
 
 
-async def _ask(servers: "Mapping[str, ExternalMcpServerConfig]", args: argparse.Namespace) -> int:
+async def _ask(servers: Mapping[str, ExternalMcpServerConfig], args: argparse.Namespace) -> int:
     from engine.core.clock import SystemClock
     from engine.llm.mcp.external_tools import call_configured_tools, tool_context_for
 
@@ -244,7 +244,7 @@ async def _ask(servers: "Mapping[str, ExternalMcpServerConfig]", args: argparse.
     return 0 if any(not it.why_not for it in answers) else 1
 
 
-def _incident(args: argparse.Namespace) -> "PastIncident":
+def _incident(args: argparse.Namespace) -> PastIncident:
     from engine.assistant.mcp_tools.backend import select_incident
     from engine.incidents.postmortem.history import IncidentHistory
 
@@ -255,7 +255,7 @@ def _incident(args: argparse.Namespace) -> "PastIncident":
         past.close()
 
 
-async def _list(servers: "Mapping[str, ExternalMcpServerConfig]") -> int:
+async def _list(servers: Mapping[str, ExternalMcpServerConfig]) -> int:
     from engine.incidents.postmortem.escaping import plain
     from engine.llm.mcp.external_tools import list_server_tools
 

@@ -65,7 +65,7 @@ def offer_monitoring_accounts(
     """
     try:
         settings, manifest, rules = read_settings(file)
-    except (Malformed, OSError):
+    except Malformed, OSError:
         return  # Starting the engine reports the error.
     configured = settings.checks.datastore
     wanted = {str(it.name) for it in manifest.service} - {

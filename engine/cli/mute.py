@@ -4,7 +4,6 @@ import argparse
 import json
 from collections.abc import Callable, Mapping
 from difflib import get_close_matches
-from typing import TypeVar
 
 import msgspec
 
@@ -29,8 +28,6 @@ from engine.stream.service_names import row_named
 from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 
 __all__ = ["add_accept_arguments", "add_arguments", "add_unmute_arguments", "run"]
-
-Row = TypeVar("Row", MuteRow, MuteTargetRow)
 
 
 def _duration_s(text: str) -> int:
@@ -95,7 +92,9 @@ def run(args: argparse.Namespace) -> int:
     return 0
 
 
-def find_target(typed: str, rows: Mapping[str, Row], what: str) -> Row:
+def find_target[Row: (MuteRow, MuteTargetRow)](
+    typed: str, rows: Mapping[str, Row], what: str
+) -> Row:
     """Return the row that ``typed`` names, with or without its kind.
 
     Raises:
@@ -134,7 +133,9 @@ def _entry(typed: str, state: ScreenState) -> str:
     return typed if row is None or row.name == name else f"service:{row.name}"
 
 
-def _select(typed: str, state: ScreenState, rows: Mapping[str, Row], what: str) -> Row:
+def _select[Row: (MuteRow, MuteTargetRow)](
+    typed: str, state: ScreenState, rows: Mapping[str, Row], what: str
+) -> Row:
     """Return the result of ``find_target``, and print a note if a plain name selects one of several instances."""
     row = find_target(_entry(typed, state), rows, what)
     own = state.services.get(row.name) if row.kind == MuteKind.SERVICE else None

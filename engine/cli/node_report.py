@@ -21,7 +21,7 @@ def node_table(rows: Mapping[str, NodeRow], now_ms: int) -> Iterator[str]:
     table = [HEADINGS, *(_cells(row, now_ms) for row in rows.values())]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for cells in table:
-        yield "  ".join(map(str.ljust, cells, widths)).rstrip()
+        yield "  ".join(map(str.ljust, cells, widths, strict=False)).rstrip()
     for row in rows.values():
         for service in row.duplicates:
             yield f"warning: {_duplicate(service, row)}; stop and disable it there"

@@ -38,7 +38,7 @@ def select_engine_or_node(args: argparse.Namespace) -> DataPaths | RemoteEngine:
     return links[0]
 
 
-def local_node_links() -> list["EngineLink"]:
+def local_node_links() -> list[EngineLink]:
     """Return a link for each swarm that this user has joined this machine to.
 
     Raises:
@@ -51,7 +51,7 @@ def _has_joined(paths: DataPaths) -> bool:
     return os.access(paths.node_membership, os.F_OK) and os.access(paths.genesis, os.F_OK)
 
 
-def _link(paths: DataPaths) -> "EngineLink":
+def _link(paths: DataPaths) -> EngineLink:
     # Importable only where a node can run.
     from engine.server.nodes.engine_link import EngineLink
     from engine.server.nodes.membership import NodeCredentials

@@ -95,7 +95,7 @@ class OperatorClient:
             return await _ask_remote_engine(self._where, signed)
         try:
             answer = parse_reply(await send_freeze_command(self._where.swarm_socket, signed))
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             root = self._where.private
             raise CommandError(
                 f"the engine of {root} does not respond. Check that it is running"

@@ -80,7 +80,7 @@ async def current_host_view() -> HostView:
     try:
         answer = await query_tool("docker", "inspect", "--type", "container", name)
         seat = host_view_of(json.loads(answer.text)[0])
-    except (OSError, ToolQueryError, ValueError, LookupError):
+    except OSError, ToolQueryError, ValueError, LookupError:
         seat = None
     if seat is None:
         raise CommandError(

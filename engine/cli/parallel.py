@@ -7,13 +7,9 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
 from itertools import islice
-from typing import TypeVar
-
-Piece = TypeVar("Piece")
-Result = TypeVar("Result")
 
 
-def parallel_map(
+def parallel_map[Piece, Result](
     work: Callable[[Piece], Result],
     pieces: Iterable[Piece],
     workers: int | None = None,
@@ -28,7 +24,7 @@ def parallel_map(
     """
     workers = workers or os.cpu_count() or 1
     waiting = iter(pieces)
-    context = multiprocessing.get_context("spawn" if fresh else None)
+    context = multiprocessing.get_context("spawn" if fresh else "fork")
     pool = ProcessPoolExecutor(workers, context, initializer=_init_worker)
     try:
         running = {pool.submit(work, piece) for piece in islice(waiting, 2 * workers)}

@@ -76,15 +76,12 @@ def rename_output(commands: Iterable[str]) -> None:
     sys.stderr = ProgramNameRewriter(sys.stderr, NAME, names)
 
 
-def platform_error(platform: str, version: tuple[int, int], command: str | None = "up") -> str:
-    """Return why ``command`` cannot run on this platform and Python version, or "" if it can."""
+def platform_error(platform: str, command: str | None = "up") -> str:
+    """Return why ``command`` cannot run on this platform, or "" if it can."""
     if platform != "linux" and command is not None and command not in PORTABLE_COMMANDS:
         here = {"darwin": "macOS", "win32": "Windows"}.get(platform, platform)
         return (
             f"this command needs Linux, but this machine runs {here}. Run it on a server "
             f"or in a container, and connect from here with: {COMMAND} console --connect"
         )
-    if not (3, 11) <= version < (3, 15):
-        found = ".".join(map(str, version))
-        return f"Python 3.11 to 3.14 is required, but this is Python {found}"
     return ""

@@ -32,13 +32,13 @@ _HELP = {
 }
 
 
-def add_access_arguments(parser: "argparse._ActionsContainer", prefix: str = "") -> None:
+def add_access_arguments(parser: argparse._ActionsContainer, prefix: str = "") -> None:
     """Add ``--tenant``, ``--token-file`` and ``--username``, each with ``prefix`` after the dashes."""
     for name, (metavar, text) in _HELP.items():
         parser.add_argument(f"--{prefix}{name}", default="", metavar=metavar, help=text)
 
 
-def prometheus_access(args: argparse.Namespace, prefix: str = "") -> "PrometheusAccess":
+def prometheus_access(args: argparse.Namespace, prefix: str = "") -> PrometheusAccess:
     """Return the values of the flags, with an absolute path for use in a settings file.
 
     Raises:

@@ -36,7 +36,7 @@ def since_ms(text: str) -> int:
     """
     try:
         return int(datetime.fromisoformat(text).timestamp() * 1_000)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         pass
     try:
         return int(time.time() - parse_duration_argument(text)) * 1_000
@@ -176,7 +176,7 @@ def _summary(told: ReportRows, start_ms: int) -> str:
     return f"{count} since {_clock(start_ms, '%a %d %b %H:%M')}"
 
 
-def _facts(account: "IncidentReportRow", other: "ActualOutcome") -> Iterator[tuple[str, str]]:
+def _facts(account: IncidentReportRow, other: ActualOutcome) -> Iterator[tuple[str, str]]:
     if account.plan:
         yield "proposed", f"{account.plan}, at {_clock(account.planned_ms)}"
     else:
@@ -192,7 +192,7 @@ def _facts(account: "IncidentReportRow", other: "ActualOutcome") -> Iterator[tup
     yield "outcome" if account.closed_ms else "status", status_label(account.shown_status)
 
 
-def _fits(told: ReportRows) -> list[tuple[str, "PlanAccuracy"]]:
+def _fits(told: ReportRows) -> list[tuple[str, PlanAccuracy]]:
     from engine.incidents.views.report import tally_plan_accuracy
 
     return [
@@ -200,7 +200,7 @@ def _fits(told: ReportRows) -> list[tuple[str, "PlanAccuracy"]]:
     ]
 
 
-def _span(account: "IncidentReportRow") -> str:
+def _span(account: IncidentReportRow) -> str:
     end = _clock(account.closed_ms) if account.closed_ms else "now"
     return f"{_clock(account.opened_ms, '%a %d %b %H:%M:%S')} to {end}"
 

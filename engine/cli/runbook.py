@@ -128,7 +128,7 @@ def run(args: argparse.Namespace) -> int:
     return 0 if found else 1
 
 
-def _incidents(ledger: Path | None) -> "Sequence[PastIncident]":
+def _incidents(ledger: Path | None) -> Sequence[PastIncident]:
     from engine.incidents.postmortem.history import IncidentHistory
 
     if ledger is None:
@@ -155,8 +155,8 @@ def _ledger(args: argparse.Namespace) -> Path | None:
 
 
 def _question(
-    args: argparse.Namespace, incidents: "Sequence[PastIncident]"
-) -> "tuple[RunbookQuery, str]":
+    args: argparse.Namespace, incidents: Sequence[PastIncident]
+) -> tuple[RunbookQuery, str]:
     """Return the runbook search query, and the ID of the incident that it was built from.
 
     If the user gave search terms, the query is built from those and the ID is "". Otherwise it
@@ -182,8 +182,8 @@ def _question(
 
 
 def _search_each_source(
-    library: "InstanceRunbookSearch", question: "RunbookQuery", most: int
-) -> "list[SearchMatch]":
+    library: InstanceRunbookSearch, question: RunbookQuery, most: int
+) -> list[SearchMatch]:
     """Search runbooks, past incidents and recurring patterns separately, with a result limit for each.
 
     This keeps many matching incidents from crowding out a runbook.
@@ -207,9 +207,9 @@ def _progress(line: str) -> None:
 
 
 def _show(
-    found: "Sequence[SearchMatch]",
-    question: "RunbookQuery",
-    library: "InstanceRunbookSearch",
+    found: Sequence[SearchMatch],
+    question: RunbookQuery,
+    library: InstanceRunbookSearch,
     where: str,
 ) -> None:
     from engine.incidents.postmortem.escaping import plain

@@ -25,7 +25,7 @@ def service_argument(typed: str) -> str:
     return internal_name(typed) if len(typed) <= 200 and _SPELLING.fullmatch(typed) else typed
 
 
-def entry_for(fleet: "Manifest", name: str, node: str = "") -> str:
+def entry_for(fleet: Manifest, name: str, node: str = "") -> str:
     """Return the entry that ``name`` stands for on ``node``, where a plain name means the local instance.
 
     An unknown name is returned unchanged, so that the command rejects it.
@@ -37,7 +37,7 @@ def entry_for(fleet: "Manifest", name: str, node: str = "") -> str:
     return found.name if found is not None else name
 
 
-def selected_entry(fleet: "Manifest", name: str, node: str = "") -> str:
+def selected_entry(fleet: Manifest, name: str, node: str = "") -> str:
     """Return the result of ``entry_for``, and print a note if the order of joining has decided it."""
     from engine.consensus.cluster.instances import label_of, namesakes_of, service_name
     from engine.summary.names import command_name

@@ -18,7 +18,7 @@ class TransferProgress:
         self._live = sys.stderr.isatty()
         self._began_s = self._told_s = time.monotonic()
 
-    def __enter__(self) -> "TransferProgress":
+    def __enter__(self) -> TransferProgress:
         return self
 
     def __call__(self, done: int, total: int) -> None:

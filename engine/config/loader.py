@@ -8,7 +8,7 @@ tokens are in 0600 files or AWS secrets that it refers to.
 from contextlib import suppress
 from math import isfinite
 from pathlib import Path
-from typing import Annotated, Literal, TypeVar
+from typing import Annotated, Literal
 from urllib.parse import urlsplit
 
 import msgspec
@@ -62,20 +62,6 @@ from engine.telemetry.adapters import cloudwatch_settings
 from engine.telemetry.adapters.log_lines import LogFormat, level_pattern_error
 from engine.telemetry.adapters.prometheus_settings import ProbeSource, PrometheusConfig
 
-T = TypeVar("T")
-R = TypeVar(
-    "R",
-    "LogFile",
-    "MetricLimitConfig",
-    "ProbeConfig",
-    CertificateConfig,
-    CommandCheckConfig,
-    FlowConfig,
-    HeartbeatConfig,
-    UserAction,
-    cloudwatch_settings.CloudWatchMetric,
-    cloudwatch_settings.LogGroup,
-)
 SecretUse = Literal["notify", "checks", "llm", "mcp", "ingest"]
 Port = Annotated[int, msgspec.Meta(ge=0, le=65_535)]
 
@@ -454,7 +440,7 @@ def read_policy(path: Path) -> Rules:
     """
     try:
         keys = set(read_toml(path))
-    except (OSError, Malformed):
+    except OSError, Malformed:
         keys = set()
     return read_settings(path)[2] if keys & {"fleet", "service"} else read_rules(path, Policy.ASK)
 
@@ -497,14 +483,27 @@ def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSet
     def known(text: str) -> str:
         return names.match(text) or text
 
-    def by_service(table: str, found: dict[str, T]) -> dict[str, T]:
+    def by_service[T](table: str, found: dict[str, T]) -> dict[str, T]:
         named = {known(name): value for name, value in found.items()}
         if len(named) < len(found):
             twice = next(it for it in found if known(it) != it)
             raise Malformed(f"{twice!r} appears twice in [{table}], with two spellings; remove one")
         return named
 
-    def row(found: R) -> R:
+    def row[
+        R: (
+            "LogFile",
+            "MetricLimitConfig",
+            "ProbeConfig",
+            CertificateConfig,
+            CommandCheckConfig,
+            FlowConfig,
+            HeartbeatConfig,
+            UserAction,
+            cloudwatch_settings.CloudWatchMetric,
+            cloudwatch_settings.LogGroup,
+        )
+    ](found: R) -> R:
         return msgspec.structs.replace(found, service=known(found.service))
 
     def callers(binding: Binding) -> Binding:
@@ -659,7 +658,7 @@ def repository_of(settings: EngineSettings | None, paths: DataPaths) -> Path | N
         return None
     try:
         place = paths.settings_place.read_text(encoding="utf-8").strip()
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         place = str(paths.settings)
     return settings.changes.beside(Path(place))
 

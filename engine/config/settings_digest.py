@@ -26,7 +26,7 @@ def stored_settings_digest(paths: DataPaths) -> str:
     try:
         found = paths.settings.stat()
         return _digest_of_version(paths, (found.st_ino, found.st_mtime_ns))
-    except (OSError, Malformed):
+    except OSError, Malformed:
         return ""
 
 

@@ -85,7 +85,7 @@ class ClientTable:
         return tuple(found)
 
     @classmethod
-    def knowing(cls, kept: Iterable[AuthorCounters]) -> "ClientTable":
+    def knowing(cls, kept: Iterable[AuthorCounters]) -> ClientTable:
         """Rebuild the record of committed submissions from the counters that ``kept()`` exported."""
         table = cls()
         for it in kept:

@@ -79,7 +79,7 @@ class Committee:
         self.known_submission = self._submissions.get
         """Return the submission key of an already verified frame, or None for any other frame."""
 
-    def amended(self, charter: Genesis) -> "Committee":
+    def amended(self, charter: Genesis) -> Committee:
         """Return the set of voting replicas for the given epoch configuration.
 
         Keys may change between epochs, but the number of replicas and the quorum size do not.

@@ -262,6 +262,6 @@ def _verified_submission(frame: bytes, committees: Sequence[Committee]) -> Submi
         try:
             committee.open_submission(frame)
             return submission_in(frame)
-        except (FrameRejected, Malformed):
+        except FrameRejected, Malformed:
             continue
     return None

@@ -5,10 +5,6 @@ separately. The cache is bounded in memory, and an evicted message is verified a
 """
 
 from itertools import islice
-from typing import Generic, TypeVar
-
-DecodedT = TypeVar("DecodedT")
-"""The decoded value of a frame, such as a message or a submission key."""
 
 MAX_CACHE_BYTES = 8 << 20
 """Memory limit of the cache: several times all the votes of two windows with seven replicas."""
@@ -16,7 +12,7 @@ ENTRY_OVERHEAD_BYTES = 300
 """Estimated memory for a decoded value and its cache slot. A vote, the usual case, takes 271 bytes."""
 
 
-class VerifiedFrameCache(Generic[DecodedT]):
+class VerifiedFrameCache[DecodedT]:
     """A cache from the bytes of messages with a verified signature to their decoded values.
 
     When it is full, the older half is evicted.

@@ -2,24 +2,20 @@
 
 from collections import deque
 from collections.abc import Hashable, Iterator
-from typing import Generic, TypeVar
-
-Source = TypeVar("Source", bound=Hashable)
-"""The sender of a message: a peer or a client."""
 
 
-class Inbox(Generic[Source]):
+class Inbox[Sender: Hashable]:
     """Per-source queues, limited in messages and bytes. On overflow, new messages are dropped and counted."""
 
     def __init__(self, most_messages: int = 1024, most_bytes: int = 8 << 20) -> None:
         self._most_messages = most_messages
         self._most_bytes = most_bytes
-        self._waiting: dict[Source, deque[tuple[bytes, int]]] = {}
+        self._waiting: dict[Sender, deque[tuple[bytes, int]]] = {}
         """The non-empty queues, by source."""
-        self._bytes: dict[Source, int] = {}
+        self._bytes: dict[Sender, int] = {}
         self.dropped = 0
 
-    def put(self, source: Source, payload: bytes, received_ns: int) -> bool:
+    def put(self, source: Sender, payload: bytes, received_ns: int) -> bool:
         """Queue a message. Return False if its source's queue is full."""
         waiting = self._waiting.get(source) or deque()
         size = self._bytes.get(source, 0) + len(payload)
@@ -31,7 +27,7 @@ class Inbox(Generic[Source]):
         self._bytes[source] = size
         return True
 
-    def take(self, each: int) -> Iterator[tuple[Source, bytes, int]]:
+    def take(self, each: int) -> Iterator[tuple[Sender, bytes, int]]:
         """Dequeue up to the given number of messages from every source, oldest first."""
         for source in list(self._waiting):
             waiting = self._waiting[source]

@@ -152,7 +152,7 @@ class ReplicaRuntime:
         settings: ConsensusSettings | None = None,
         fold: ApplicationState | None = None,
         may_begin: bool | None = None,
-    ) -> "ReplicaRuntime":
+    ) -> ReplicaRuntime:
         """Create the runtime of ``agent``, resuming from its ledger and vote log.
 
         The application state (``fold``) must already reflect every entry in ``store``. Its callback

@@ -82,7 +82,7 @@ class ConsensusSettings(msgspec.Struct, frozen=True):
         """How many sequence numbers past the stable checkpoint may be voted on: two checkpoint periods."""
         return 2 * self.checkpoint_period
 
-    def checked_for(self, n: int, f: int) -> "ConsensusSettings":
+    def checked_for(self, n: int, f: int) -> ConsensusSettings:
         """Return these settings after checking that they work for a cluster of ``n`` replicas.
 
         The checkpoint period must be short enough for a PBFT NEW-VIEW message to fit its size limit.

@@ -6,13 +6,11 @@ A struct has exactly one valid encoding. ``decode`` rejects input that does not 
 import hashlib
 import struct
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from engine.core.types import Digest, Signed
-
-T = TypeVar("T")
 
 MAX_FRAME_BYTES = 1 << 20
 """Larger input is rejected without decoding."""
@@ -33,7 +31,7 @@ encode: Callable[[Any], bytes] = _encoder.encode
 """Return the canonical encoding of any msgspec value."""
 
 
-def make_decoder(kind: type[T]) -> Callable[[bytes], T]:
+def make_decoder[T](kind: type[T]) -> Callable[[bytes], T]:
     """Return a faster equivalent of ``decode`` for one type, for use in hot paths.
 
     ``kind`` may be a union of tagged structs.
@@ -56,7 +54,7 @@ def make_decoder(kind: type[T]) -> Callable[[bytes], T]:
     return read
 
 
-def make_signed_decoder(kind: type[T]) -> Callable[[bytes], T]:
+def make_signed_decoder[T](kind: type[T]) -> Callable[[bytes], T]:
     """Return a function that decodes the payload of a signed message as the type ``kind``.
 
     The function does not verify the signature. It rejects non-canonical encodings of both envelope
@@ -102,7 +100,7 @@ def split_signed(signed: bytes) -> tuple[bytes, bytes]:
     return signed[start:-66], signed[-64:]
 
 
-def decode(data: bytes, kind: type[T]) -> T:
+def decode[T](data: bytes, kind: type[T]) -> T:
     """Decode ``data``, which must be the canonical encoding of a value of type ``kind``.
 
     Raises:

@@ -14,9 +14,7 @@ from functools import cache, cached_property
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
-from typing import Generic, NamedTuple, TypeVar
-
-Part = TypeVar("Part")
+from typing import NamedTuple
 
 _DIRECTORY = Path(__file__).parents[1] / "integrations"
 _MODULES = {
@@ -86,7 +84,7 @@ def import_part(name: str, module: str) -> ModuleType:
     return import_module(f"engine.integrations.{name}.{module}")
 
 
-class ExtensionPoint(Generic[Part]):
+class ExtensionPoint[Part]:
     """One thing that integrations can provide: the constant ``MODULE`` in their file ``module.py``."""
 
     def __init__(self, module: str) -> None:

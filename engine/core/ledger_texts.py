@@ -1,6 +1,6 @@
 """Redacts the free text of an operation before it is signed, after which nobody can. No I/O."""
 
-from typing import TypeVar, cast
+from typing import cast
 
 import msgspec
 
@@ -27,8 +27,6 @@ from engine.core.types import (
     StepFailureExplained,
 )
 
-_Value = TypeVar("_Value")
-
 FREE_TEXT: dict[type, tuple[str, ...]] = {
     AssessmentExplained: ("reason",),
     ChangeDeclared: ("name",),
@@ -52,14 +50,14 @@ FREE_TEXT: dict[type, tuple[str, ...]] = {
 """The fields that hold or contain free text. All others name something, and must stay exact."""
 
 
-def redact_operation(value: _Value) -> _Value:
+def redact_operation[Value](value: Value) -> Value:
     """Return an operation, or a part of one, without secrets in its free text."""
     if isinstance(value, str):
         # A mask can be longer than its secret, and the ledger rejects a text that is too long.
-        return cast("_Value", redact_output(value)[: max(len(value), MAX_TEXT)])
+        return cast("Value", redact_output(value)[: max(len(value), MAX_TEXT)])
     if isinstance(value, tuple):
-        return cast("_Value", tuple(map(redact_operation, cast("tuple[object, ...]", value))))
+        return cast("Value", tuple(map(redact_operation, cast("tuple[object, ...]", value))))
     if isinstance(value, msgspec.Struct) and (names := FREE_TEXT.get(type(value))):
         fields = {it: redact_operation(getattr(value, it)) for it in names}
-        return cast("_Value", msgspec.structs.replace(value, **fields))
+        return cast("Value", msgspec.structs.replace(value, **fields))
     return value

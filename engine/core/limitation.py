@@ -16,6 +16,6 @@ class Limitation(msgspec.Struct, frozen=True, omit_defaults=True):
         """The problem, followed by the remedy as a further sentence."""
         return f"{self.problem.rstrip('.')}. {self.remedy}" if self.remedy else self.problem
 
-    def with_texts(self, change: Callable[[str], str]) -> "Limitation":
+    def with_texts(self, change: Callable[[str], str]) -> Limitation:
         """Return this limitation with ``change``, such as a redaction, applied to each text."""
         return Limitation(change(self.problem), self.remedy and change(self.remedy))

@@ -45,7 +45,7 @@ class DataPaths:
     apart: Path | None = None
     """This process's private directory, if it shares ``root`` with other machines."""
 
-    def make(self) -> "DataPaths":
+    def make(self) -> DataPaths:
         """Create the directories that do not exist yet."""
         self.root.mkdir(parents=True, exist_ok=True)
         if self.apart is not None:
@@ -59,7 +59,7 @@ class DataPaths:
             folder.mkdir(mode=0o711, exist_ok=True)
         return self
 
-    def _make_shared(self) -> "DataPaths":
+    def _make_shared(self) -> DataPaths:
         """Create the directories for an instance whose data directory is shared between machines.
 
         These are the engine's private directories and the public key directory, to which all

@@ -2,16 +2,14 @@
 
 import copy
 from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import msgspec
 
 from engine.core.redaction import redact_output
 
-_Value = TypeVar("_Value")
 
-
-def redact_fields(value: _Value) -> _Value:
+def redact_fields[Value](value: Value) -> Value:
     """Return ``value`` with every text in it redacted. Bytes, such as signed data, stay as they are."""
     return FieldRedactor().redact(value)
 
@@ -28,10 +26,10 @@ class FieldRedactor:
         self._keeps, self._edit = keeps, edit
         self._clean: object = None
 
-    def redact(self, value: _Value) -> _Value:
+    def redact[Value](self, value: Value) -> Value:
         """Return the redacted value. A part without secrets stays the same object."""
         self._clean = self._visit(value, self._clean)
-        return cast("_Value", self._clean)
+        return cast("Value", self._clean)
 
     def _visit(self, value: Any, clean: Any) -> object:  # noqa: ANN401 - Any field.
         """Redact ``value``, given the result for the same field of the previous version."""

@@ -77,17 +77,17 @@ class Ed25519Signer:
         self._public_key = private_key.public_key().public_bytes_raw()
 
     @classmethod
-    def generate(cls) -> "Ed25519Signer":
+    def generate(cls) -> Ed25519Signer:
         """Generate a new key from the operating system's random source."""
         return cls(Ed25519PrivateKey.generate())
 
     @classmethod
-    def from_seed(cls, seed: bytes) -> "Ed25519Signer":
+    def from_seed(cls, seed: bytes) -> Ed25519Signer:
         """Derive a key from a 32-byte seed. Tests and simulations use it for deterministic keys."""
         return cls(Ed25519PrivateKey.from_private_bytes(seed))
 
     @classmethod
-    def load_or_create(cls, path: Path) -> "Ed25519Signer":
+    def load_or_create(cls, path: Path) -> Ed25519Signer:
         """Load the key at ``path``. If there is none, create one that only its owner can read.
 
         Raises:
@@ -105,7 +105,7 @@ class Ed25519Signer:
         return signer
 
     @classmethod
-    def load(cls, path: Path) -> "Ed25519Signer":
+    def load(cls, path: Path) -> Ed25519Signer:
         """Load the key from an existing file.
 
         Raises:
@@ -148,6 +148,6 @@ class Ed25519Verifier:
                 if len(self._parsed) < 1024:
                     self._parsed[public_key] = key
             key.verify(signature, _framed(domain, payload))
-        except (InvalidSignature, ValueError):
+        except InvalidSignature, ValueError:
             return False
         return True

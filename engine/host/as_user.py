@@ -168,7 +168,7 @@ def run_as(
     max_bytes: int | None = None,
     is_query: bool = False,
     ends_children: bool = False,
-) -> "subprocess.CompletedProcess[bytes]":
+) -> subprocess.CompletedProcess[bytes]:
     """Run a program as ``user``. It gets none of this process's variables.
 
     ``is_query`` says that the program starts nothing that outlives it. Its priority can then be
@@ -238,7 +238,7 @@ def _ended_with_this_process(group: int) -> Generator[None]:
             guard.kill()
 
 
-def _end_group(process: "subprocess.Popen[bytes]") -> bool:
+def _end_group(process: subprocess.Popen[bytes]) -> bool:
     """Kill a program's group if the program has exited. It is not yet reaped, so the id is still its own."""
     has_exited = os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
     if has_exited:
@@ -248,7 +248,7 @@ def _end_group(process: "subprocess.Popen[bytes]") -> bool:
 
 
 def _exchange(
-    process: "subprocess.Popen[bytes]",
+    process: subprocess.Popen[bytes],
     stdin: bytes,
     timeout_s: float,
     max_bytes: int,

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextvars import copy_context
 from pathlib import Path
-from typing import IO, Any, TypeVar, cast, get_type_hints
+from typing import IO, Any, cast, get_type_hints
 
 import msgspec
 import structlog
@@ -35,8 +35,6 @@ _START = (
     "from engine.host.confined_init import serve; serve(sys.argv[3:])"
 )
 
-Argument = TypeVar("Argument")
-Result = TypeVar("Result")
 
 log = structlog.get_logger()
 
@@ -87,7 +85,9 @@ class ConfinedWorker:
             self._running_process()
             return self._obstacle
 
-    def call(self, function: Callable[[Argument], Result], argument: Argument) -> Result:
+    def call[Argument, Result](
+        self, function: Callable[[Argument], Result], argument: Argument
+    ) -> Result:
         """Return ``function(argument)``. The worker's result is checked only for its type and size.
 
         Raises:
@@ -100,9 +100,9 @@ class ConfinedWorker:
                 try:
                     reply = process.exchange(number, request, self.timeout_s)
                     return cast("Result", self._decoders[number].decode(reply))
-                except (ValueError, RecursionError):
+                except ValueError, RecursionError:
                     raise self._fail("sent an invalid result") from None
-                except (BrokenPipeError, EOFError):
+                except BrokenPipeError, EOFError:
                     raise self._fail("has exited") from None
                 except TimeoutError:
                     raise self._fail(f"did not respond within {self.timeout_s:g} s") from None
@@ -113,7 +113,7 @@ class ConfinedWorker:
         with self._lock, unrecorded():
             self._stop()
 
-    def _running_process(self) -> "_WorkerProcess | None":
+    def _running_process(self) -> _WorkerProcess | None:
         if not current_host().is_this_machine:
             return None  # A replay starts no process.
         if self._process is not None and self._process.is_running:
@@ -217,7 +217,7 @@ class _WorkerProcess:
         return received
 
 
-def _own(argv: list[str], started: "Future[subprocess.Popen[bytes]]") -> None:
+def _own(argv: list[str], started: Future[subprocess.Popen[bytes]]) -> None:
     """Start a process and wait for its end. The kernel kills it when this thread ends."""
     try:
         child = subprocess.Popen(

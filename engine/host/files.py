@@ -56,7 +56,7 @@ def read_text(path: AnyPath, limit: int = MAX_BYTES) -> str:
     """Do the same as ``read_bytes``, but return text, and "" if the file cannot be read."""
     try:
         return read_bytes(path, limit).decode(errors="replace")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 
@@ -90,7 +90,7 @@ def regular_text(path: AnyPath, limit: int = MAX_BYTES, *, follow: bool = True) 
     """Return the start of a regular file as text, or None if it cannot be read."""
     try:
         return read_regular(path, limit, follow=follow).data.decode(errors="replace")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 
@@ -104,7 +104,7 @@ def status_or_none(path: AnyPath, *, follow: bool = True) -> os.stat_result | No
     """Return the result of ``os.stat``, or None."""
     try:
         return status(path, follow=follow)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 
@@ -153,7 +153,7 @@ def link_target(path: AnyPath) -> str:
     """Return the target of a symbolic link, or "" if the link is missing or not readable."""
     try:
         return read_link(path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 

@@ -45,7 +45,7 @@ def handshake_all(endpoints: Iterable[Endpoint], timeout_s: float) -> dict[Endpo
                 connection = stack.enter_context(_create(endpoint, endpoint.network_pid))
                 connection.setblocking(False)
                 error = connection.connect_ex((endpoint.host, endpoint.port))
-            except (OSError, OverflowError):
+            except OSError, OverflowError:
                 continue
             if error == errno.EINPROGRESS:
                 found[endpoint] = errno.ETIMEDOUT

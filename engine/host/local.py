@@ -153,7 +153,7 @@ class LocalHost:
         permits: Callable[[str, str], bool] | None = None,
         keeps_cookies: bool = False,
         keeps_connections: bool = True,
-    ) -> "aiohttp.ClientSession":
+    ) -> aiohttp.ClientSession:
         """Return a session for the requests that ``test`` declares.
 
         ``permits`` gets the URL and the Host header of each request. If it returns False, nothing is

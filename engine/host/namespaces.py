@@ -1,6 +1,5 @@
 """Creates sockets in the network namespace of another process."""
 
-import ctypes
 import os
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -8,9 +7,6 @@ from contextlib import suppress
 from contextvars import copy_context
 from functools import cache
 from pathlib import Path
-
-_LIBC = ctypes.CDLL(None, use_errno=True)
-_CLONE_NEWNET = 0x40000000
 
 
 def socket_in_network(pid: int, family: int, kind: int, protocol: int = 0) -> socket.socket:
@@ -44,8 +40,7 @@ def _visitor(_own_pid: int) -> ThreadPoolExecutor:
 
 def _enter(pid: int | str) -> None:
     with Path(f"/proc/{pid}/ns/net").open("rb", buffering=0) as namespace:
-        if _LIBC.setns(namespace.fileno(), _CLONE_NEWNET):  # os.setns needs Python 3.12.
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        os.setns(namespace, os.CLONE_NEWNET)
 
 
 def _network_of(pid: int | str) -> int:

@@ -5,15 +5,12 @@ the machine only through readings, so a recording of their answers can replace t
 """
 
 import inspect
-from collections.abc import Awaitable, Callable, Generator
+from annotationlib import Format
+from collections.abc import Awaitable, Callable, Generator, Hashable
 from contextlib import contextmanager
 from contextvars import ContextVar, copy_context
 from functools import wraps
-from typing import Any, NamedTuple, ParamSpec, Protocol, TypeVar, cast
-
-P = ParamSpec("P")
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
+from typing import Any, NamedTuple, Protocol, cast
 
 _UNKEYED = frozenset({"self", "timeout_s", "deadline", "deadline_s"})
 
@@ -32,11 +29,13 @@ class Reading(NamedTuple):
     classes: tuple[type, ...]
     is_optional: bool = False
 
-    def question(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> "Question":
+    def question(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Question:
         """Return the question that a call with these arguments asks."""
         if self.key is not None:
             return Question(self, self.key(*args, **kwargs))
-        bound = inspect.signature(self.function).bind(*args, **kwargs)
+        bound = inspect.signature(self.function, annotation_format=Format.FORWARDREF).bind(
+            *args, **kwargs
+        )
         bound.apply_defaults()
         return Question(self, [it for name, it in bound.arguments.items() if name not in _UNKEYED])
 
@@ -68,7 +67,7 @@ class Instant(NamedTuple):
     monotonic_ns: int
 
 
-class Host(Protocol):
+class Host(Hashable, Protocol):
     """The source of all answers about a machine."""
 
     is_this_machine: bool
@@ -173,7 +172,7 @@ def strand(name: str) -> Generator[None]:
         yield
 
 
-def as_strand(name: str, function: Callable[P, T]) -> Callable[P, T]:
+def as_strand[**P, T](name: str, function: Callable[P, T]) -> Callable[P, T]:
     """Return ``function`` for a call in another thread, as a strand that begins now."""
     parent, context = current_strand(), copy_context()
     own = Strand(f"{parent.name}/{name}", parent.elapsed_ns)
@@ -211,7 +210,7 @@ def unrecorded() -> Generator[None]:
         _is_inside.reset(token)
 
 
-def reading(
+def reading[F: Callable[..., Any]](
     name: str,
     *,
     key: Callable[..., object] | None = None,
@@ -240,7 +239,7 @@ def reading(
     return declare
 
 
-def _dispatched(declared: Reading, function: Callable[P, T]) -> Callable[P, T]:
+def _dispatched[**P, T](declared: Reading, function: Callable[P, T]) -> Callable[P, T]:
     def call(*args: P.args, **kwargs: P.kwargs) -> T:
         if (host := current_host()) is _REAL:
             return function(*args, **kwargs)
@@ -254,7 +253,7 @@ def _dispatched(declared: Reading, function: Callable[P, T]) -> Callable[P, T]:
     return call
 
 
-def _dispatched_async(
+def _dispatched_async[**P, T](
     declared: Reading, function: Callable[P, Awaitable[T]]
 ) -> Callable[P, Awaitable[T]]:
     async def call(*args: P.args, **kwargs: P.kwargs) -> T:

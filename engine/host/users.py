@@ -69,7 +69,7 @@ def user_with_name(name: str) -> User | None:
     """Return the user with a name or a number, or None if there is no such account."""
     try:
         return user_with_id(int(name) if name.isdecimal() else identity.account(name).pw_uid)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
 
 
@@ -84,7 +84,7 @@ def writer_of(path: str | Path, observed: User | None = None) -> User | None:
         return None
     try:
         status = Path(path).stat()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     # In a user namespace, the machine's root appears under another id.
     if status.st_uid not in (0, Path("/").stat().st_uid):

@@ -13,6 +13,7 @@ import math
 import os
 import pwd
 import sys
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from decimal import Decimal
@@ -173,7 +174,7 @@ def _hints(owner: object, names: Iterable[str]) -> list[object]:
     try:
         hints = get_type_hints(owner)
     except NameError:  # A name is imported only for the type checkers.
-        hints = getattr(owner, "__annotations__", {})
+        hints = get_annotations(owner, format=Format.FORWARDREF)
     return [hints[it] for it in names if it in hints]
 
 

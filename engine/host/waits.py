@@ -5,13 +5,11 @@ import time
 from collections.abc import Collection, Mapping
 from concurrent.futures import Future, wait
 from contextlib import suppress
-from typing import TypeVar
 
 from engine.host.readings import current_host, reading
 
 REPLAY_WAIT_S = 60.0
 """How long a replay waits for work that ended in time when it was recorded."""
-T = TypeVar("T")
 
 
 def time_limit_s(timeout_s: float) -> float:
@@ -27,7 +25,7 @@ def is_set_within(event: threading.Event, timeout_s: float) -> bool:
     return current_host().is_this_machine or event.wait(REPLAY_WAIT_S)
 
 
-def finished_within(
+def finished_within[T](
     futures: Mapping[str, Future[T]], awaited: Collection[Future[T]], timeout_s: float
 ) -> list[str]:
     """Wait for ``awaited``, and return the names of all ``futures`` that have finished by then."""
@@ -53,7 +51,7 @@ def _is_set(event: threading.Event, timeout_s: float, /) -> bool:
 
 
 @reading("wait.futures", key=lambda *_: ())
-def _unfinished(
+def _unfinished[T](
     futures: Mapping[str, Future[T]], awaited: Collection[Future[T]], timeout_s: float, /
 ) -> list[str]:
     wait(awaited, timeout_s)

@@ -44,7 +44,7 @@ def explanation_lines(steps: Sequence[Step], zone: tzinfo | None) -> Iterator[st
     def clock(at_ms: int) -> str:
         try:
             return f"{datetime.fromtimestamp(at_ms / 1_000, zone).astimezone(zone):%H:%M:%S}"
-        except (OverflowError, ValueError, OSError):  # A faulty agent gave the time.
+        except OverflowError, ValueError, OSError:  # A faulty agent gave the time.
             return "an invalid time"
 
     listed: list[str] = []

@@ -94,7 +94,7 @@ def read_findings(ledger: Path) -> dict[str, list[StoredFinding]]:
             for incident, blob in db.execute(query, (MAX_ROWS,)):
                 texts = msgspec.json.decode(blob, type=StoredFinding)
                 found.setdefault(incident, []).append(texts)
-    except (sqlite3.Error, msgspec.DecodeError, TypeError):
+    except sqlite3.Error, msgspec.DecodeError, TypeError:
         return {}
     return found
 

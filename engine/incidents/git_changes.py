@@ -38,7 +38,7 @@ def commits_between(repository: Path, service: str, old: str, new: str) -> Commi
         return CommitRange(service, old, new, why_not=str(error))
 
 
-def _between(git: "_Git", service: str, old: str, new: str) -> CommitRange:
+def _between(git: _Git, service: str, old: str, new: str) -> CommitRange:
     before, after = (git.commit_of(service, release) for release in (old, new))
     if not before or not after:
         unknown = [it for it, commit in ((old, before), (new, after)) if not commit]

@@ -11,7 +11,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -31,8 +30,6 @@ CREATE INDEX IF NOT EXISTS details_by_subject ON details (kind, subject, at_ms);
 """
 TRIM_EVERY_RECORDS = 64
 _ROW_OVERHEAD_BYTES = 100
-
-_T = TypeVar("_T")
 
 
 class DetailKind(StrEnum):
@@ -88,14 +85,14 @@ def write_detail(
         )
 
 
-def read_details(
+def read_details[T](
     path: Path,
     kind: DetailKind,
-    value_type: type[_T],
+    value_type: type[T],
     subject: str | None = None,
     between_ms: tuple[int, int] = (0, 1 << 62),
     limit: int = 20_000,
-) -> list[tuple[int, str, _T]]:
+) -> list[tuple[int, str, T]]:
     """Return the time, subject and value of the newest records of a kind, oldest first.
 
     The result is empty for a missing or damaged file, or one of an older release.
@@ -114,9 +111,9 @@ def read_details(
     return list(_decoded(rows[::-1], value_type))
 
 
-def _decoded(
-    rows: list[tuple[int, str, bytes]], value_type: type[_T]
-) -> Iterator[tuple[int, str, _T]]:
+def _decoded[T](
+    rows: list[tuple[int, str, bytes]], value_type: type[T]
+) -> Iterator[tuple[int, str, T]]:
     for at_ms, subject, blob in rows:
         with suppress(zlib.error, msgspec.DecodeError, TypeError, ValueError):
             data = zlib.decompressobj().decompress(blob, MAX_MAP_BYTES)

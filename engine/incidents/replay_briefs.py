@@ -19,13 +19,13 @@ from engine.incidents.views.commands import NO_BINDINGS
 from engine.incidents.views.summaries import recorded_summary
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.remediation.resources.bindings import Binding
-from engine.stream.briefs import IncidentBrief  # noqa: TC001
+from engine.stream.briefs import IncidentBrief
 from engine.stream.findings import FindingsByIncident
 from engine.stream.state import IncidentRow, ScreenState
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import IncidentSummary, OffLedgerDetails
 from engine.telemetry.log_example_store import FILE_NAME, read_examples
-from engine.telemetry.log_examples import LogExample  # noqa: TC001
+from engine.telemetry.log_examples import LogExample
 
 LATE_MS = 1_500
 """How much later than a ledger entry the engine may have stored the brief that reflects it."""
@@ -38,7 +38,7 @@ def recorded_resources(ledger: Path, fleet: Manifest) -> Mapping[str, Binding]:
     """
     try:
         settings = settings_of(DataPaths(data_dir_of_ledger(ledger)), fleet)
-    except (Malformed, OSError):
+    except Malformed, OSError:
         return NO_BINDINGS
     if settings is None:
         return NO_BINDINGS

@@ -358,7 +358,7 @@ def read_incident_details(path: Path) -> dict[str, OffLedgerDetails]:
                     between = msgspec.json.decode(text, type=CommitRange)
                     it = replace(it, commits=(*it.commits, between))
                 found[incident] = it
-    except (sqlite3.DatabaseError, msgspec.DecodeError):
+    except sqlite3.DatabaseError, msgspec.DecodeError:
         return {}
     return found
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, contextmanager, suppress
 from itertools import islice
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -183,10 +183,9 @@ class StoredQueries:
         )
 
 
-_Value = TypeVar("_Value")
-
-
-def _value_at(records: Sequence[tuple[int, str, _Value]], at_ms: int, default: _Value) -> _Value:
+def _value_at[Value](
+    records: Sequence[tuple[int, str, Value]], at_ms: int, default: Value
+) -> Value:
     count = bisect_right(records, at_ms, key=lambda it: it[0])
     return records[count - 1][2] if count else default
 

@@ -6,7 +6,7 @@ The response is streamed, so an interrupted or endless response can be detected.
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import aiohttp
 import msgspec
@@ -53,8 +53,6 @@ _NO_TOOLS = re.compile(
     r"not support (?:tool|function)|enable-auto-tool-choice|--jinja",  # Ollama, vLLM, llama.cpp
     re.IGNORECASE,
 )
-
-T = TypeVar("T")
 
 
 class _Tokens(msgspec.Struct):
@@ -456,7 +454,7 @@ async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
                 yield data
 
 
-def _decoded(data: bytes, kind: type[T]) -> T:
+def _decoded[T](data: bytes, kind: type[T]) -> T:
     try:
         return bounded_json.read(data, kind, MAX_JSON_VALUES)
     except Malformed:

@@ -52,7 +52,7 @@ class Price(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         )
         return round(sum(tokens * dollars * _PER_TOKEN for tokens, dollars in parts))
 
-    def beside(self, other: "Price") -> "Price":
+    def beside(self, other: Price) -> Price:
         """Return the sum of two prices, for example of a model and its guardrail."""
         read, write = self.cache_read, self.cache_write
         return Price(

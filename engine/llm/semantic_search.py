@@ -10,7 +10,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from hashlib import blake2b
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import aiohttp
 
@@ -30,8 +30,6 @@ from engine.llm.search_request import (
 )
 from engine.llm.settings import LlmConfig
 from engine.llm.titan import TitanEmbeddingProvider
-
-T = TypeVar("T")
 
 SEARCH_TIMEOUT_S = 3.0
 """Timeout for one provider. Better ranking is not worth a longer wait."""
@@ -205,7 +203,7 @@ class SemanticSearcher:
 
     # --- cost accounting --------------------------------------------------------------------------
 
-    async def _paid(
+    async def _paid[T](
         self,
         name: str,
         texts: Sequence[str],

@@ -49,7 +49,7 @@ class TitanEmbeddingProvider:
             found: dict[str, Any] = json.loads(answer["body"].read(MAX_RESPONSE_BYTES))
         except AWS_ERRORS as error:
             raise bedrock_error(error_code(error), said=str(error)) from None
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise LlmCallError(
                 f"{self.name} returned an invalid response", may_be_billed=True
             ) from None

@@ -97,7 +97,7 @@ def parse_and_validate(
     try:
         draft = read_draft(text)
         _ = draft.suspect
-    except (msgspec.DecodeError, ValueError):
+    except msgspec.DecodeError, ValueError:
         return None, "the answer is not in the requested format"
     return draft, next(validation_errors(draft, order, briefing), "")
 

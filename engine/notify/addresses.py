@@ -74,7 +74,7 @@ class AddressBook:
         for host in set(self._hosts()):
             try:
                 found = self._lookup(host, None, 0, socket.SOCK_STREAM)
-            except (OSError, UnicodeError):
+            except OSError, UnicodeError:
                 is_complete = False
                 continue
             addresses = tuple(dict.fromkeys(str(it[4][0]) for it in found))[:MAX_ADDRESSES]

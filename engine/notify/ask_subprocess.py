@@ -12,6 +12,7 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.process.fork_server import CODE_ROOT
 from engine.core.process.parent_watch import die_with_parent_hook
+from engine.core.process.reaping import reap
 from engine.core.process.supervisor import end
 from engine.notify.secrets import without_secrets
 
@@ -80,6 +81,7 @@ class AskRunner:
             raise Malformed(f"the answer took too long; run {COMMAND} ask in a terminal") from None
         finally:
             await end(child)
+            await reap(child)
         try:
             return msgspec.json.decode(said[:MAX_OUTPUT_BYTES], type=AskOutput)
         except msgspec.DecodeError:

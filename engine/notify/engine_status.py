@@ -424,7 +424,7 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     is_catching_up: bool = False
     """Whether the engine is still applying old entries, so that its incidents may have ended long ago."""
 
-    def without_history(self, previous: "EngineStatusReport | None") -> "EngineStatusReport":
+    def without_history(self, previous: EngineStatusReport | None) -> EngineStatusReport:
         """Return this status, but while the engine catches up, with the incidents and warnings of ``previous``."""
         if not self.is_catching_up:
             return self

@@ -303,7 +303,7 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """
         try:
             zone = ZoneInfo(self.zone) if self.zone else None
-        except (ValueError, OSError, LookupError):
+        except ValueError, OSError, LookupError:
             raise ValueError(
                 f"zone: unknown time zone {self.zone!r}; write it like Europe/London"
             ) from None

@@ -138,7 +138,7 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Return the command that sets ``value``."""
         return tuple(word.replace(VALUE_PLACEHOLDER, value) for word in self.turn)
 
-    def allows(self, value: str, stood: "Sequence[ObservedValue]") -> bool:
+    def allows(self, value: str, stood: Sequence[ObservedValue]) -> bool:
         """Check whether the parameter may be set to ``value``.
 
         The value must be a configured one, or appear in the given history of the parameter's values.

@@ -132,7 +132,7 @@ class StartupSettings:
     def __repr__(self) -> str:
         return "Told(…)"
 
-    def names(self, host: str, port: int = 0, unlike: "StartupSettings | None" = None) -> bool:
+    def names(self, host: str, port: int = 0, unlike: StartupSettings | None = None) -> bool:
         """Check whether the service's startup settings mention ``host``, with ``port`` if one is given.
 
         Arguments and variables that also appear verbatim in a second set of settings (``unlike``)
@@ -141,7 +141,7 @@ class StartupSettings:
         alike = unlike.marks(host, port) if unlike is not None else frozenset()
         return not self.marks(host, port) <= alike
 
-    def without(self, variables: frozenset[int]) -> "StartupSettings":
+    def without(self, variables: frozenset[int]) -> StartupSettings:
         """Return a copy of these startup settings without the variables that have the given hashes."""
         rest = StartupSettings()
         rest.variables = self.variables - variables

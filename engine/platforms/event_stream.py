@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
+from engine.core.process.reaping import reap
 from engine.core.process.scheduler import current_scheduler
 from engine.host.identity import own_pid
 from engine.platforms import tools
@@ -75,7 +76,7 @@ class EventStream:
                 # pipe open.
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
-            await process.wait()
+            await reap(process)
 
     async def _follow(self, events: asyncio.StreamReader) -> None:
         """Trigger a poll for each change in ``events``, and for their end."""

@@ -48,8 +48,8 @@ class DiscoveryModule(Protocol):
     def questions(
         self,
         where: Any,  # noqa: ANN401 -- a ``Where``, which knows all of us
-        tell: "Callable[[DiscoveryResult], None]",
-    ) -> "list[Awaitable[DiscoveryResult]]":
+        tell: Callable[[DiscoveryResult], None],
+    ) -> list[Awaitable[DiscoveryResult]]:
         """Return the awaitable queries that discover this orchestrator's services.
 
         If no query is possible, pass the reason to the given callback at once.
@@ -66,7 +66,7 @@ class BatchStateReader(Protocol):
 
     async def look(
         self, bindings: Mapping[str, Any], /
-    ) -> "dict[str, ObservedState | StateUnavailableError]":
+    ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``.
 
         Raises:
@@ -78,14 +78,14 @@ class BatchStateReader(Protocol):
 class StateModule(Protocol):
     """The interface of ``read.py``, which reads the state of services in batches or one by one."""
 
-    def source(self, binding: Any) -> "tuple[BatchStateReader, Sequence[str] | EventStream]":  # noqa: ANN401
+    def source(self, binding: Any) -> tuple[BatchStateReader, Sequence[str] | EventStream]:  # noqa: ANN401
         """Return a reader for the services that are queried together with ``binding``.
 
         Also return the command or the stream that watches those services for changes.
         """
         ...
 
-    async def look(self, binding: Any) -> "ObservedState":  # noqa: ANN401 -- of its own kind
+    async def look(self, binding: Any) -> ObservedState:  # noqa: ANN401 -- of its own kind
         """Return the current state of one service, for orchestrators without batch queries.
 
         Raises:
@@ -97,7 +97,7 @@ class StateModule(Protocol):
 class ChangeModule(Protocol):
     """The interface of ``change.py``, which executes actions."""
 
-    async def change(self, binding: Any, action: "Action", effect: "ActionContext") -> str:  # noqa: ANN401
+    async def change(self, binding: Any, action: Action, effect: ActionContext) -> str:  # noqa: ANN401
         """Execute ``action``. Return the failure reason, or an empty string on success.
 
         Raises:
@@ -109,8 +109,8 @@ class ChangeModule(Protocol):
     async def activate(
         self,
         binding: Any,  # noqa: ANN401 -- of its own kind
-        action: "RestartService",
-        effect: "ActionContext",
+        action: RestartService,
+        effect: ActionContext,
         *,
         has_definition: bool,
         reloads: bool,
@@ -125,7 +125,7 @@ class ChangeModule(Protocol):
         """Check whether the service's definition has a reload. Only needed with ``reload_line``."""
         ...
 
-    async def reload_only(self, binding: Any, effect: "ActionContext") -> str:  # noqa: ANN401
+    async def reload_only(self, binding: Any, effect: ActionContext) -> str:  # noqa: ANN401
         """Reload the service, and never restart it. Only needed with ``reload_line``."""
         ...
 
@@ -133,7 +133,7 @@ class ChangeModule(Protocol):
         """Return the service's current number of replicas. Only needed if the service can be scaled."""
         ...
 
-    async def scale(self, binding: Any, action: "SetParameter", effect: "ActionContext") -> str:  # noqa: ANN401
+    async def scale(self, binding: Any, action: SetParameter, effect: ActionContext) -> str:  # noqa: ANN401
         """Change the number of replicas. Return the failure reason, or an empty string on success."""
         ...
 
@@ -166,15 +166,15 @@ class ReplicaModule(Protocol):
         """Raise ``ActionRefusedError`` if stopping the replica would harm another service."""
         ...
 
-    async def restart_replica(self, replica: Replica, effect: "ActionContext", /) -> str:
+    async def restart_replica(self, replica: Replica, effect: ActionContext, /) -> str:
         """Restart the replica."""
         ...
 
-    async def drain_replica(self, replica: Replica, effect: "ActionContext", /) -> str:
+    async def drain_replica(self, replica: Replica, effect: ActionContext, /) -> str:
         """Take the replica out of rotation."""
         ...
 
-    async def return_replica(self, replica: Replica, effect: "ActionContext", /) -> str:
+    async def return_replica(self, replica: Replica, effect: ActionContext, /) -> str:
         """Put a drained replica back into rotation."""
         ...
 
@@ -185,8 +185,8 @@ class LogsModule(Protocol):
     def follow(
         self,
         binding: Any,  # noqa: ANN401 -- of its own kind
-        speaks: "Callable[[], str] | None" = None,
-    ) -> "tuple[str, Callable[[int], Sequence[str]]]":
+        speaks: Callable[[], str] | None = None,
+    ) -> tuple[str, Callable[[int], Sequence[str]]]:
         """Return the log's display name and a function that builds the command to follow that log.
 
         That function takes a start time in Unix seconds, where 0 means now. The given callback
@@ -201,7 +201,7 @@ class PermissionsModule(Protocol):
 
     def rights(
         self, bindings: Sequence[Any], user: str, watched: Sequence[Any] = ...
-    ) -> "Iterable[RequiredPermission]":
+    ) -> Iterable[RequiredPermission]:
         """Return the permissions that ``user``, who runs the actuator, needs for ``bindings``.
 
         Only an orchestrator with ``is_in_cluster`` gets ``watched``, the settings of its namespaces.
@@ -209,20 +209,20 @@ class PermissionsModule(Protocol):
         ...
 
 
-def binding_types(folder: str) -> "list[type[OrchestratorBinding]]":
+def binding_types(folder: str) -> list[type[OrchestratorBinding]]:
     """Return an orchestrator's binding classes. Their tags are the ``type`` in ``[resources.NAME]``."""
     module = _part(folder, "binding")
     own = [it for it in vars(module).values() if getattr(it, "__module__", "") == module.__name__]
     return [it for it in own if hasattr(it, "line_for") and it.__struct_config__.tag]
 
 
-def binding_type(resource: Mapping[str, object]) -> "type[OrchestratorBinding] | None":
+def binding_type(resource: Mapping[str, object]) -> type[OrchestratorBinding] | None:
     """Return the class that the ``type`` of a ``[resources]`` entry names, or None."""
     return binding_types_by_tag().get(str(resource.get("type")))
 
 
 @cache
-def binding_types_by_tag() -> "Mapping[str, type[OrchestratorBinding]]":
+def binding_types_by_tag() -> Mapping[str, type[OrchestratorBinding]]:
     """Return the binding classes of all orchestrators, and that of user-defined commands."""
     folders = ("command", *ORCHESTRATORS)
     return {str(it.__struct_config__.tag): it for one in folders for it in binding_types(one)}
@@ -244,22 +244,22 @@ def discovery_module(folder: str) -> DiscoveryModule:
     return cast(DiscoveryModule, _part(folder, "find"))
 
 
-def state_module(binding: "OrchestratorBinding") -> StateModule:
+def state_module(binding: OrchestratorBinding) -> StateModule:
     """Return the module that reads the state of ``binding``."""
     return cast(StateModule, _part(binding.folder, "read"))
 
 
-def change_module(binding: "OrchestratorBinding") -> ChangeModule:
+def change_module(binding: OrchestratorBinding) -> ChangeModule:
     """Return the module that executes actions on ``binding``."""
     return cast(ChangeModule, _part(binding.folder, "change"))
 
 
-def replica_module(binding: "OrchestratorBinding") -> ReplicaModule:
+def replica_module(binding: OrchestratorBinding) -> ReplicaModule:
     """Return the module that executes actions on single replicas of ``binding``."""
     return cast(ReplicaModule, _part(binding.folder, "change"))
 
 
-def logs_module(binding: "OrchestratorBinding") -> LogsModule:
+def logs_module(binding: OrchestratorBinding) -> LogsModule:
     """Return the module that follows the log of ``binding``."""
     return cast(LogsModule, _part(binding.folder, "logs"))
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.process.priority import normal_priority_hook
+from engine.core.process.reaping import reap
 from engine.host.readings import reading
 
 __all__ = ["TIMEOUT_S", "ToolOutput", "ToolQueryError", "query_tool"]
@@ -60,7 +61,7 @@ async def query_tool(*argv: str, within_s: float = TIMEOUT_S) -> ToolOutput:
     finally:
         if process.returncode is None:
             process.kill()
-            await process.wait()
+        await reap(process)
     text = printed.decode(errors="replace")
     objection = output_size_error(text)
     if objection:

@@ -19,6 +19,7 @@ from typing import BinaryIO
 import msgspec
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
+from engine.core.process.descriptors import memfd_create
 from engine.core.process.priority import normal_priority_hook
 from engine.host import identity
 from engine.host.readings import reading
@@ -122,7 +123,7 @@ def runtime_directory() -> str:
     return identity.own_variable("XDG_RUNTIME_DIR", f"/run/user/{identity.own_uid()}")
 
 
-def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subprocess.Popen[bytes]":
+def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> subprocess.Popen[bytes]:
     variables, account = environment(), None
     if other := _OTHER_USERS_SYSTEMD.fullmatch(" ".join(argv[:3])):
         # With --machine, each poll would open a login session, and root would parse the user's data.
@@ -150,7 +151,7 @@ def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subproce
 
 def _in_memory() -> BinaryIO:
     """Return an anonymous in-memory file. Unlike a pipe, it never blocks either process."""
-    return os.fdopen(os.memfd_create("said", os.MFD_CLOEXEC), "w+b")
+    return os.fdopen(memfd_create("output"), "w+b")
 
 
 def _text_of(file: BinaryIO, argv: Sequence[str]) -> str:

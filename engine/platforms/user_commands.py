@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 
 import structlog
 
+from engine.core.process.descriptors import pidfd_open
 from engine.core.process.priority import normal_priority_hook
 from engine.host import files, identity, kernel
 from engine.host.command_safety import safety_error
@@ -127,7 +128,7 @@ def _read_output(read: int, heard: bytearray) -> None:
     heard += data[: MAX_OUTPUT_BYTES - len(heard)]
 
 
-def _start(argv: Sequence[str], stdout: int) -> "subprocess.Popen[bytes]":
+def _start(argv: Sequence[str], stdout: int) -> subprocess.Popen[bytes]:
     if error := safety_error(argv):
         raise error
     return subprocess.Popen(
@@ -172,7 +173,7 @@ async def ended_within(pid: int, within_s: float) -> bool:
     The process need not be a child of this one.
     """
     try:
-        descriptor = os.pidfd_open(pid)
+        descriptor = pidfd_open(pid)
     except ProcessLookupError:
         return True
     loop = asyncio.get_running_loop()
@@ -199,7 +200,7 @@ async def end_group(leader: int) -> None:
 def _signal_group(leader: int, number: int) -> None:
     try:
         os.killpg(leader, number)
-    except (ProcessLookupError, PermissionError):
+    except ProcessLookupError, PermissionError:
         # The group is gone or now belongs to another user, as the children of sudo do.
         return
 

@@ -41,7 +41,7 @@ class RecordedInput(msgspec.Struct, frozen=True, array_like=True, gc=False):
     value: msgspec.Raw
 
     @classmethod
-    def of(cls, agent: AgentId, stored: StoredInput) -> "RecordedInput":
+    def of(cls, agent: AgentId, stored: StoredInput) -> RecordedInput:
         """Convert an input from the journal of ``agent``.
 
         Raises:

@@ -85,7 +85,7 @@ class StoredInput(msgspec.Struct, frozen=True, array_like=True, gc=False):
     value: msgspec.Raw
 
     @classmethod
-    def of(cls, at_ms: int, received: Input) -> "StoredInput":
+    def of(cls, at_ms: int, received: Input) -> StoredInput:
         """Encode an input."""
         return cls(at_ms, _KINDS[type(received)], msgspec.Raw(_encode(received)))
 
@@ -141,5 +141,5 @@ def decode_blocks(content: bytes) -> Iterator[StoredInput]:
         try:
             block = zlib.decompressobj().decompress(content[start:offset], 2 * MAX_BLOCK_BYTES)
             yield from _BLOCK.decode(block)
-        except (zlib.error, msgspec.DecodeError):
+        except zlib.error, msgspec.DecodeError:
             return

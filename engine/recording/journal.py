@@ -68,7 +68,7 @@ class InputJournal:
             return
         try:
             self._pending.add(at_ms, received)
-        except (UnicodeEncodeError, OverflowError):  # The agent still gets the input.
+        except UnicodeEncodeError, OverflowError:  # The agent still gets the input.
             self._dropped += 1
 
     def flush(self, now_ms: int, open_incidents: list[str]) -> None:

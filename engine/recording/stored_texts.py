@@ -66,7 +66,7 @@ class TextEditor(NamedTuple):
         try:
             found = json.loads(text)
             edited = self.member(found)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return None
         return text if edited == found else json.dumps(edited) + "\n" * text.endswith("\n")
 

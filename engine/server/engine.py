@@ -810,7 +810,7 @@ class Engine:
             return {}
         return {CLUSTER: self._council.genesis.cluster.hex(), CERTIFICATE: certificate}
 
-    async def _mirror(self, mirror: "DynamoDbMirror") -> None:
+    async def _mirror(self, mirror: DynamoDbMirror) -> None:
         try:
             await mirror.run()
         except MirrorDiverged as error:

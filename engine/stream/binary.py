@@ -12,7 +12,7 @@ import struct
 from collections.abc import Mapping
 from enum import IntEnum
 from functools import lru_cache
-from typing import Annotated, Any, NamedTuple, TypeVar
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
@@ -29,8 +29,6 @@ from engine.stream.sections import LIST_COLUMNS, LISTS, SINGLES, TABLES, Section
 from engine.stream.state import LedgerRow, ScreenState, StreamRow, TimelineEntry
 from engine.stream.state_delta import list_delta
 from engine.stream.wire import BINARY, LedgerGrowth, StateChanges, TimelineGrowth
-
-T = TypeVar("T", bound=StreamRow)
 
 HEADER = struct.Struct("<BBHIIIQ")
 """Little-endian layout: kind, version, flags, epoch, seq, base and the engine's monotonic time in ns."""
@@ -274,7 +272,7 @@ def _marked_columns(kind: type[StreamRow], mask: int) -> tuple[str, ...] | None:
     return tuple(name for place, name in enumerate(names) if mask >> place & 1)
 
 
-def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
+def _patched[T: StreamRow](before: T | None, patch: list[Any], kind: type[T]) -> T:
     """Return a row of the UI state with the changed columns in ``patch`` applied.
 
     ``patch`` is a bit mask of the changed columns, followed by their new values.
@@ -297,7 +295,7 @@ def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
     return msgspec.convert(values, kind)
 
 
-def _rows(
+def _rows[T: StreamRow](
     old: Mapping[str, T], raw: msgspec.Raw, kind: type[T]
 ) -> tuple[tuple[str, ...], dict[str, T]]:
     """Decode the changes to one table of the UI state, such as the services.
@@ -320,12 +318,12 @@ def _rows(
     return tuple(places[place] for place in gone), rows
 
 
-def _appended(raw: msgspec.Raw, kind: type[T]) -> tuple[int, tuple[T, ...]]:
+def _appended[T: StreamRow](raw: msgspec.Raw, kind: type[T]) -> tuple[int, tuple[T, ...]]:
     dropped, rows = msgspec.msgpack.decode(raw, type=tuple[_RowIndex, list[list[Any]]])
     return dropped, tuple(row_of(values, kind) for values in rows)
 
 
-def row_of(values: list[Any], kind: type[T]) -> T:
+def row_of[T: StreamRow](values: list[Any], kind: type[T]) -> T:
     """Build a row of type ``kind`` from its column values, in order.
 
     Columns that were added after the first release keep their defaults.

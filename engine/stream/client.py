@@ -50,7 +50,7 @@ class ConnectedClient:
         "status",
     )
 
-    def __init__(self, peer: "Peer", now_s: float) -> None:
+    def __init__(self, peer: Peer, now_s: float) -> None:
         self.peer = peer
         self.form = peer.form
         self.started = False

@@ -60,7 +60,7 @@ class DisplayedPlan(msgspec.Struct, frozen=True):
     """The attempt to which an approval is bound. 0 if the ledger binds approvals to ``version``."""
 
     @classmethod
-    def of(cls, row: IncidentRow) -> "DisplayedPlan":
+    def of(cls, row: IncidentRow) -> DisplayedPlan:
         """Capture the incident version and the plan that ``row`` shows."""
         attempt = row.attempt if row.approves_attempt else 0
         return cls(IncidentKey(row.key), row.version, row.plan_digest, row.not_after_ms, attempt)
@@ -93,7 +93,7 @@ class Operator:
         self._counter = 0
 
     @classmethod
-    def load(cls, key: Path, genesis: Path) -> "Operator":
+    def load(cls, key: Path, genesis: Path) -> Operator:
         """Load the operator whose private key is in the file ``key``.
 
         Raises:

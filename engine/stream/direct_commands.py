@@ -4,8 +4,6 @@ A command must be signed by an operator for this cluster, and is valid for one m
 replays, its counter must be higher than that of its author's previous command.
 """
 
-from typing import TypeVar
-
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed, decode
 from engine.core.rejections import Rejection
@@ -18,8 +16,6 @@ __all__ = ["COMMAND_TTL_MS", "DirectCommandVerifier"]
 
 COMMAND_TTL_MS = 60_000
 """Lifetime of a command. An older one is assumed to have been delayed on purpose."""
-
-DirectCommandT = TypeVar("DirectCommandT", DeployCommand, DrillCommand)
 
 
 class DirectCommandVerifier:
@@ -63,7 +59,7 @@ class DirectCommandVerifier:
         self._last[order.author] = order.counter
         return order
 
-    def _checked(
+    def _checked[DirectCommandT: (DeployCommand, DrillCommand)](
         self, payload: bytes, kind: type[DirectCommandT], domain: Domain, now_ms: int
     ) -> DirectCommandT:
         signed = decode(payload, Signed)

@@ -6,7 +6,7 @@ separate section, and only if they have changed or differ from their default.
 """
 
 from collections.abc import Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -57,7 +57,6 @@ _DEFAULTS: dict[type[StreamRow], dict[str, object]] = {
     kind: {field.name: field.default for field in msgspec.structs.fields(kind)[count:]}
     for kind, count in _BASE_COLUMN_COUNTS.items()
 }
-T = TypeVar("T", bound=StreamRow)
 
 
 def base_column_names(kind: type[StreamRow]) -> tuple[str, ...]:
@@ -84,7 +83,7 @@ def changed_extension_columns(
     ]
 
 
-def with_extension_columns(row: T, found: Iterable[tuple[str, Any]]) -> T:
+def with_extension_columns[T: StreamRow](row: T, found: Iterable[tuple[str, Any]]) -> T:
     """Return ``row`` with values set for columns that were added after the first release.
 
     The values are given as (name, value) pairs. Unknown names are ignored.

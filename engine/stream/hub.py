@@ -156,7 +156,7 @@ class Hub:
         self._fan_out.wake()
 
     @asynccontextmanager
-    async def serving(self, port: int = 0) -> AsyncGenerator["Hub"]:
+    async def serving(self, port: int = 0) -> AsyncGenerator[Hub]:
         """Run the server for the duration of the context, and set ``address``.
 
         Raises:

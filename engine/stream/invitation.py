@@ -78,7 +78,7 @@ def read_invitation(word: str, printed_by: str = PRINTED_BY) -> OperatorInvitati
     try:
         raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
         code = decode(raw, _Code)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise Malformed(no_word) from None
     sizes = len(code.cluster), len(code.seed), len(code.fingerprint)
     if not is_name(person) or sizes not in ((32, 32, 32), (32, 32, 0)):

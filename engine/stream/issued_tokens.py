@@ -59,7 +59,7 @@ class IssuedTokens:
         file = to or self._folder / f"{grant.name}.token"
         try:
             _write_new(file, (sign(root, marked) + "\n").encode(), f"{file} already exists")
-        except (Malformed, OSError):
+        except Malformed, OSError:
             remove_file(record)
             raise
         return file

@@ -99,7 +99,7 @@ def verify_signed_token(
     text = shown.removeprefix(SIGNED_TOKEN_PREFIX)
     try:
         raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise Malformed("invalid signed token") from None
     signed = decode(raw, Signed)
     caller = decode(signed.payload, SignedTokenClaims)

@@ -57,7 +57,7 @@ class RegisteredInstance(msgspec.Struct, frozen=True):
             return False  # No engine runs on Windows, where signal 0 means Ctrl-C.
         try:
             os.kill(self.pid, 0)
-        except (ProcessLookupError, OverflowError):
+        except ProcessLookupError, OverflowError:
             return False
         except PermissionError:
             return True
@@ -94,7 +94,7 @@ def _read_registry(folder: Path) -> Iterator[tuple[Path, RegisteredInstance]]:
     for file in folder.glob("*.json"):
         try:
             yield file, msgspec.json.decode(file.read_bytes(), type=RegisteredInstance)
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             continue
 
 

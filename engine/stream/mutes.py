@@ -1,7 +1,6 @@
 """The names and texts of mutes, which all UI clients share. No I/O."""
 
 from datetime import UTC, datetime, tzinfo
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -10,7 +9,6 @@ from engine.core.types import MuteKind, MuteOrigin
 from engine.stream.service_names import service_label
 from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 
-_Row = TypeVar("_Row", MuteRow, MuteTargetRow)
 NEVER_WORKED = "never-worked"
 """The origin of a site that is a known problem. It is not in the ledger, and cannot be unmuted."""
 DURATIONS_S = {
@@ -50,7 +48,7 @@ def describe_mute(row: MuteRow, zone: tzinfo | None = None) -> str:
     return f"muted by {row.operator} until {until}{f': {row.reason}' if row.reason else ''}"
 
 
-def labelled_mute(row: _Row, state: ScreenState) -> _Row:
+def labelled_mute[Row: (MuteRow, MuteTargetRow)](row: Row, state: ScreenState) -> Row:
     """Return a mute or its target with the name that other views show, such as ``shop on app2``."""
     is_service = row.kind == MuteKind.SERVICE
     return replace(row, name=service_label(state, row.name)) if is_service else row

@@ -47,27 +47,27 @@ class PeerClient(Protocol):
 class PeerHandler(Protocol):
     """The callbacks through which the server handles its connections."""
 
-    def opened(self, peer: "Peer") -> None:
+    def opened(self, peer: Peer) -> None:
         """Handle a new connection."""
 
     def admit(self, protocol: ServerProtocol, request: Request) -> Grant | Response:
         """Return the client's permissions, or an HTTP response to send instead of opening a WebSocket."""
         ...
 
-    def greet(self, peer: "Peer") -> None:
+    def greet(self, peer: Peer) -> None:
         """Send the greeting to a client that was just admitted."""
 
-    def heard(self, peer: "Peer", data: bytes) -> None:
+    def heard(self, peer: Peer, data: bytes) -> None:
         """Handle one complete message from the client."""
 
-    def drained(self, peer: "Peer") -> None:
+    def drained(self, peer: Peer) -> None:
         """Handle the connection's write buffer becoming empty."""
 
-    def may_say(self, peer: "Peer") -> bool:
+    def may_say(self, peer: Peer) -> bool:
         """Check the client's rate limit for one frame, and close the connection if it is exceeded."""
         ...
 
-    def closed(self, peer: "Peer") -> None:
+    def closed(self, peer: Peer) -> None:
         """Handle a closed connection. Its file descriptor may be reused from now on."""
 
 

@@ -5,7 +5,6 @@ import itertools
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 import msgspec
 from websockets.asyncio.client import ClientConnection
@@ -48,14 +47,12 @@ ANSWER_TIMEOUT_S = 35.0
 _RATE_MARGIN = 0.8
 """The client's share of the engine's rate limit. Network delays make queries arrive in bunches."""
 
-_Result = TypeVar("_Result", bound=msgspec.Struct)
-
 
 class _QueryMethods(ABC):
     """The methods of ``DiagnosticSource``, implemented by one method that handles every query."""
 
     @abstractmethod
-    async def _ask(self, query: Query, result: type[_Result]) -> _Result:
+    async def _ask[Result: msgspec.Struct](self, query: Query, result: type[Result]) -> Result:
         """Return the answer to ``query``, which has the type ``result``."""
 
     async def service(self, query: ServiceQuery) -> ServiceDetails:
@@ -121,7 +118,7 @@ class LiveQueries(_QueryMethods):
             if not waiting.done():
                 waiting.set_result(answer)
 
-    async def _ask(self, query: Query, result: type[_Result]) -> _Result:
+    async def _ask[Result: msgspec.Struct](self, query: Query, result: type[Result]) -> Result:
         try:
             async with asyncio.timeout(ANSWER_TIMEOUT_S):
                 answer = await self._exchange(query)
@@ -177,7 +174,7 @@ class ReplayQueries(_QueryMethods):
         self._answers = recording.answers
         self._shown = shown
 
-    async def _ask(self, query: Query, result: type[_Result]) -> _Result:
+    async def _ask[Result: msgspec.Struct](self, query: Query, result: type[Result]) -> Result:
         if self._answers is None:
             raise QueryFailed("this recording has only the displayed states, without further data")
         answer = await asyncio.to_thread(self._answers.answer, query, self._shown())

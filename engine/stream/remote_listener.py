@@ -127,7 +127,7 @@ def read_remote_listener_status(paths: DataPaths) -> RemoteListenerStatus:
     try:
         data = read_bounded_bytes(paths.stream_outside, MAX_BYTES, "restart the engine")
         return msgspec.json.decode(data, type=RemoteListenerStatus)
-    except (OSError, msgspec.DecodeError, Malformed):
+    except OSError, msgspec.DecodeError, Malformed:
         return RemoteListenerStatus()
 
 
@@ -138,7 +138,7 @@ def _requested_address(path: Path) -> str:
             .decode(errors="replace")
             .strip()
         )
-    except (OSError, Malformed):
+    except OSError, Malformed:
         return ""
 
 

@@ -5,14 +5,11 @@ can find what to redraw by comparing identities.
 """
 
 from collections.abc import Mapping
-from typing import TypeVar
 
 import msgspec
 
 from engine.stream.state import ScreenState
 from engine.stream.wire import Delta, LedgerGrowth, StateChanges, StateSnapshot, TimelineGrowth
-
-T = TypeVar("T")
 
 
 class OutOfOrder(ValueError):
@@ -140,7 +137,7 @@ def apply_delta(snapshot: StateSnapshot, delta: Delta) -> StateSnapshot:
     return StateSnapshot(delta.epoch, delta.seq, apply(snapshot.state, delta.changes))
 
 
-def list_delta(old: tuple[T, ...], new: tuple[T, ...]) -> tuple[int, tuple[T, ...]]:
+def list_delta[T](old: tuple[T, ...], new: tuple[T, ...]) -> tuple[int, tuple[T, ...]]:
     """Return how many elements to drop from the front of ``old``, and what to append, to get ``new``.
 
     As few elements as possible are dropped. If the lists do not overlap, all of ``old`` is dropped.
@@ -154,15 +151,15 @@ def list_delta(old: tuple[T, ...], new: tuple[T, ...]) -> tuple[int, tuple[T, ..
     return len(old), new
 
 
-def _changed(old: T, new: T) -> T | msgspec.UnsetType:
+def _changed[T](old: T, new: T) -> T | msgspec.UnsetType:
     return msgspec.UNSET if old is new or old == new else new
 
 
-def _kept(old: T, change: T | msgspec.UnsetType) -> T:
+def _kept[T](old: T, change: T | msgspec.UnsetType) -> T:
     return old if isinstance(change, msgspec.UnsetType) else change
 
 
-def _changed_rows(
+def _changed_rows[T](
     old: Mapping[str, T], new: Mapping[str, T]
 ) -> tuple[dict[str, T], tuple[str, ...]]:
     changed = {
@@ -173,7 +170,7 @@ def _changed_rows(
     return changed, tuple(key for key in old if key not in new)
 
 
-def _merged(old: dict[str, T], changed: dict[str, T], gone: tuple[str, ...]) -> dict[str, T]:
+def _merged[T](old: dict[str, T], changed: dict[str, T], gone: tuple[str, ...]) -> dict[str, T]:
     if not changed and not gone:
         return old
     merged = old | changed
@@ -182,7 +179,7 @@ def _merged(old: dict[str, T], changed: dict[str, T], gone: tuple[str, ...]) -> 
     return merged
 
 
-def _grown(old: tuple[T, ...], dropped: int, appended: tuple[T, ...]) -> tuple[T, ...]:
+def _grown[T](old: tuple[T, ...], dropped: int, appended: tuple[T, ...]) -> tuple[T, ...]:
     if not dropped and not appended:
         return old
     return old[dropped:] + appended

@@ -12,8 +12,8 @@ from math import exp
 
 from msgspec.structs import replace
 
-from engine.stream.changes import ChangeHistory  # noqa: TC001
-from engine.stream.findings import FindingsByIncident  # noqa: TC001
+from engine.stream.changes import ChangeHistory
+from engine.stream.findings import FindingsByIncident
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 from engine.summary.model import CommitRange, IncidentSummary, OffLedgerDetails, UserImpact
 from engine.summary.traffic_impact import MeasuredTraffic, Periods

@@ -4,7 +4,6 @@ The ``labelled`` values are only for wording. Their ``service`` is no longer a n
 """
 
 import re
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -39,8 +38,6 @@ from engine.stream.changes import ShownChange, WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.walk.model import Walk
 
-_About = TypeVar("_About", bound=Repair | Hypothesis)
-
 
 def label(machine: IncidentStateMachine | None, entry: str) -> str:
     """Return the name under which people read about ``entry``."""
@@ -69,7 +66,9 @@ def command_name(fleet: Manifest, entry: str) -> str:
     return name if entry_named(fleet, name) == spec else entry
 
 
-def labelled(machine: IncidentStateMachine | None, about: _About) -> _About:
+def labelled[About: Repair | Hypothesis](
+    machine: IncidentStateMachine | None, about: About
+) -> About:
     """Return an action or a hypothesis whose service is its label."""
     name = label(machine, about.service)
     return about if name == about.service else replace(about, service=name)

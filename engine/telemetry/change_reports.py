@@ -1,7 +1,7 @@
 """The newest change report of each machine, as an agent or the engine has received it. No I/O."""
 
 from engine.changes.model import Change, ChangeReadings, ChangeReport, ServiceState
-from engine.changes.verdicts.blame import Suspicion  # noqa: TC001
+from engine.changes.verdicts.blame import Suspicion
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import Digest
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from engine.checks.datastores.replication import REPLICATION
 from engine.checks.datastores.store import UNSAVED
-from engine.checks.delayed_traffic import DelayedTraffic  # noqa: TC001
+from engine.checks.delayed_traffic import DelayedTraffic
 from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.host.disks import FULL
 from engine.checks.mapping.externals import UNRESPONSIVE

@@ -36,7 +36,7 @@ def reports_down(body: bytes) -> bool:
     body = body.removeprefix(codecs.BOM_UTF8)
     try:
         report = msgspec.json.decode(body, type=dict[str, object])
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return _means_down(body.decode(errors="replace"))
     fields = {_plain(name): value for name, value in report.items()}
     verdict = next((fields[it] for it in _VERDICTS if it in fields), None)

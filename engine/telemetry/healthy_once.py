@@ -29,7 +29,7 @@ class HealthyOnceUrls:
             known = (
                 read_bounded_text(file, MAX_BYTES, "remove it").split() if file is not None else []
             )
-        except (OSError, Malformed):
+        except OSError, Malformed:
             known = []
         self._known = dict.fromkeys(known)
         self._is_kept = True

@@ -15,7 +15,7 @@ def read_ignored_services(paths: DataPaths) -> tuple[str, ...]:
     """Return the ignored names, oldest first, or none if the file cannot be read."""
     try:
         text = read_bounded_text(paths.other_names, MAX_BYTES, "remove lines")
-    except (OSError, Malformed):
+    except OSError, Malformed:
         return ()
     return tuple(text.splitlines())
 

@@ -60,7 +60,7 @@ def _clamp_to_now(now_s: float, record: Record) -> Record:
     return record
 
 
-def _sole_http_callees(manifest: Manifest) -> "dict[str, ServiceName]":
+def _sole_http_callees(manifest: Manifest) -> dict[str, ServiceName]:
     """Return the callee of each service that calls exactly one other service over HTTP.
 
     Upstream errors in the caller's log can then be attributed to that callee.

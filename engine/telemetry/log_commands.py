@@ -14,6 +14,7 @@ from engine.core.clock import Clock
 from engine.core.integrations import ExtensionPoint
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
+from engine.core.process.reaping import reap
 from engine.core.redaction import redact_example
 from engine.host.identity import own_pid
 from engine.platforms.log_tools import LOG_TOOLS, LogTool
@@ -102,7 +103,7 @@ async def command_output(argv: Sequence[str]) -> AsyncGenerator[CommandOutput]:
     finally:
         if process.returncode is None:
             process.kill()
-        await process.wait()
+        await reap(process)
         if isinstance(printed, _SeparateStderr):
             await printed.close()
 

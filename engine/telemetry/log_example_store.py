@@ -95,7 +95,7 @@ def read_examples(path: Path, incident: str) -> list[LogExample]:
         with open_sqlite_readonly(path, MAX_ROW_BYTES) as db:
             rows = db.execute(query, (incident, MAX_PER_INCIDENT))
             return [msgspec.json.decode(blob, type=LogExample) for (blob,) in rows]
-    except (sqlite3.Error, msgspec.DecodeError, TypeError):
+    except sqlite3.Error, msgspec.DecodeError, TypeError:
         return []
 
 
@@ -105,5 +105,5 @@ def read_all_examples(path: Path) -> list[LogExample]:
         with open_sqlite_readonly(path, MAX_ROW_BYTES) as db:
             rows = db.execute("SELECT example FROM examples ORDER BY id LIMIT ?", (MAX_EXAMPLES,))
             return [msgspec.json.decode(blob, type=LogExample) for (blob,) in rows]
-    except (sqlite3.Error, msgspec.DecodeError, TypeError):
+    except sqlite3.Error, msgspec.DecodeError, TypeError:
         return []

@@ -38,7 +38,7 @@ class _File(NamedTuple):
 
 def tail_of(
     path: str, excluded: Collection[str] = (), opener: FileOpener = open_log_file
-) -> "Tail | RotatingTail":
+) -> Tail | RotatingTail:
     """Return a reader that follows the log at ``path``, also across dated or numbered file names.
 
     ``excluded`` lists the paths of other logs, which must not be read.

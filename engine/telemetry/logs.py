@@ -176,7 +176,7 @@ class TemplateCounter:
             return
         try:
             raw = _decoder.decode(source := line.decode(errors="replace"))
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             self.unreadable += 1
             return
         level = raw.level.lower()

@@ -33,7 +33,7 @@ def status_in(body: bytes) -> FleetStatus | None:
     """Parse the orchestrator's response as a fleet status, or return None if it is invalid."""
     try:
         return _status_decoder.decode(body)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return None
 
 

@@ -209,10 +209,10 @@ class LinkSeries:
             self._totals.append((0,) * len(raw))
             self._folded_to_ms = seen.at_ms
         else:
-            reset = any(map(lt, raw, self._last_raw))
+            reset = any(map(lt, raw, self._last_raw, strict=True))
             self.resets += reset
-            grown = raw if reset else map(sub, raw, self._last_raw)
-            self._totals.append(tuple(map(add, self._totals[-1], grown)))
+            grown = raw if reset else map(sub, raw, self._last_raw, strict=True)
+            self._totals.append(tuple(map(add, self._totals[-1], grown, strict=True)))
             self._track_failure(seen.at_ms)
         self._last_raw = raw
         self.lag_ms = seen.lag_ms
@@ -270,5 +270,5 @@ class LinkSeries:
         ]
 
     def _between(self, first: int, last: int) -> Counts:
-        grown = map(sub, self._totals[last], self._totals[first])
+        grown = map(sub, self._totals[last], self._totals[first], strict=True)
         return Counts(self._times[last] - self._times[first], *grown)

@@ -86,7 +86,7 @@ class ServiceNames:
             self.note_host(alias, name)
 
     @classmethod
-    def of(cls, services: Iterable[NamedService]) -> "ServiceNames":
+    def of(cls, services: Iterable[NamedService]) -> ServiceNames:
         """Build the index from a manifest's services."""
         known = tuple(services)
         return cls((it.name for it in known), ((it.name, it.aliases) for it in known))

@@ -131,5 +131,5 @@ async def fetch_body(session: aiohttp.ClientSession, url: str) -> bytes | None:
                 if len(body) > MAX_PAGE_BYTES:
                     return None
             return bytes(body)
-    except (aiohttp.ClientError, TimeoutError, OSError):
+    except aiohttp.ClientError, TimeoutError, OSError:
         return None

@@ -10,7 +10,7 @@ data.
 
 from collections import defaultdict, deque
 from collections.abc import Collection
-from typing import TYPE_CHECKING, TypeVar, assert_never
+from typing import TYPE_CHECKING, assert_never
 
 import msgspec
 
@@ -101,7 +101,6 @@ ERROR_LINES_MS = 5_000
 """An error that is logged twice within this period belongs to the requests that fail now."""
 _DOWN = frozenset({ProcessLifecycleState.DEAD, ProcessLifecycleState.QUIT})
 Link = tuple[str, ServiceName]
-Seen = TypeVar("Seen", HealthObservation, LogObservation)
 
 
 class LogCount(msgspec.Struct, frozen=True):
@@ -250,7 +249,7 @@ class SlidingWindow:
             if self.watch is not None:
                 self.watch.follow(names, calls)
 
-    def begin_anew(self, fresh: "SlidingWindow") -> None:
+    def begin_anew(self, fresh: SlidingWindow) -> None:
         """Replace all stored telemetry and state with that of the given new sliding window.
 
         This happens in place, so that existing references to this window stay valid. The sources'
@@ -343,7 +342,9 @@ class SlidingWindow:
             if self._first_ms is None:
                 self._first_ms = seen.at_ms
 
-    def _add_to(self, rings: dict[ServiceName, deque[Seen]], seen: Seen) -> bool:
+    def _add_to[Seen: (HealthObservation, LogObservation)](
+        self, rings: dict[ServiceName, deque[Seen]], seen: Seen
+    ) -> bool:
         ring = rings.get(ServiceName(seen.service))
         if ring is None:
             self.unknown_dropped += 1

@@ -175,7 +175,7 @@ def fields_in(line: str) -> Mapping[str, object]:
     try:
         # msgspec rejects a subclass of str, which the message of an outer JSON line is.
         found = msgspec.json.decode(str(line), type=dict[str, object])
-    except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeEncodeError, RecursionError:
         return {}
     fields: dict[str, object] = {}
     _flatten(found, "", MAX_NESTING, fields)

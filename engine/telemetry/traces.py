@@ -1,7 +1,7 @@
 """Statistics from traces, in 15-second time bins: requests, calls and their durations. No I/O."""
 
 from collections.abc import Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from engine.telemetry.bins import Binned
 from engine.telemetry.records import TraceSpan
@@ -16,9 +16,6 @@ class OperationCall(NamedTuple):
 
     operation: Operation
     callee: str
-
-
-KeyT = TypeVar("KeyT", Operation, Edge, OperationCall)
 
 
 class TraceStatistics:
@@ -61,7 +58,7 @@ class TraceStatistics:
         for callee in called:
             self._count(self.calls, OperationCall(operation, callee), span, None, failed=False)
 
-    def _count(
+    def _count[KeyT: (Operation, Edge, OperationCall)](
         self,
         kept: dict[KeyT, Binned],
         key: KeyT,

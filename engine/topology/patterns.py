@@ -20,7 +20,7 @@ _REPEAT = re.compile(r"(?:([*+?])|\{(\d{1,4})(,?)(\d{0,4})\})\??")
 class _Term(NamedTuple):
     """A character, an anchor or a group of alternatives, with its repetition."""
 
-    test: "re.Pattern[str] | list[list[_Term]]"
+    test: re.Pattern[str] | list[list[_Term]]
     lookahead: str
     min_count: int
     max_count: int
@@ -43,7 +43,7 @@ def search_pattern(pattern: str, text: str) -> bool | None:
         branches, end = _parse(plain, 0, re.NOFLAG if plain == pattern else re.IGNORECASE, 0)
         starts = set(range(len(text) + 1))
         return bool(_Search(text).ends(branches, starts)) if end == len(plain) else None
-    except (_UndecidedError, re.error):
+    except _UndecidedError, re.error:
         return None
 
 

@@ -3,7 +3,6 @@
 import posixpath
 import re
 from collections.abc import Iterable, Sequence
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 from msgspec.structs import replace
@@ -16,7 +15,6 @@ from engine.topology.proxy.audience import Audience
 from engine.topology.proxy.model import Address, Location, RouteKind, pattern_scope
 from engine.topology.routing import route_for, serves_name
 
-_Rule = TypeVar("_Rule", Route, Location)
 NEEDS_CERTIFICATE = "it requires a client certificate"
 RESTRICTED = "it admits only certain addresses"
 _PRIVATE_DOMAINS = (
@@ -37,7 +35,7 @@ _REQUESTED_PATH = re.compile(r"(?i)[$\\]\d|[${\[](?:request_uri|uri|path)\b")
 """How the proxies insert the request's own path into a target."""
 
 
-def serving_route(routes: Sequence[_Rule], path: str) -> _Rule | None:
+def serving_route[Rule: (Route, Location)](routes: Sequence[Rule], path: str) -> Rule | None:
     """Return the route that most likely produces the page at ``path``."""
     route = route_for(routes, path)
     if route is not None and route.kind is not RouteKind.FILES:
@@ -60,7 +58,7 @@ def is_script_handler(route: Route | Location) -> bool:
     return bool(route.upstreams and route.directory) and not route.path.startswith("/")
 
 
-def _is_third_party(routes: Sequence[_Rule], route: _Rule) -> bool:
+def _is_third_party[Rule: (Route, Location)](routes: Sequence[Rule], route: Rule) -> bool:
     """Check whether ``route`` may lead to another party's server. The front page's is the site's own."""
     is_chosen_by_request = route.kind is RouteKind.UPSTREAM and not route.upstreams
     if not is_chosen_by_request and not _has_public_server(route):
@@ -96,7 +94,7 @@ def why_unreachable(site: Site, route: Route | None) -> str:
     return "it speaks gRPC" if route is not None and route.protocol.startswith("grpc") else ""
 
 
-def why_private(routes: Sequence[_Rule], route: _Rule | None) -> str:
+def why_private[Rule: (Route, Location)](routes: Sequence[Rule], route: Rule | None) -> str:
     """Return why a request for a route needs the user's consent, or an empty string."""
     if route is not None and route.is_restricted:
         return RESTRICTED
@@ -126,7 +124,7 @@ def why_front_is_private(route: Route | Location | None) -> str:
     return "its front page leads to a fixed endpoint" * (has_unknown_target(route) and not is_start)
 
 
-def is_private_path(routes: Sequence[_Rule], path: str) -> bool:
+def is_private_path[Rule: (Route, Location)](routes: Sequence[Rule], path: str) -> bool:
     """Check whether ``path`` leaves the front page's route for a restricted one or a third party."""
     route = route_for(routes, path)
     if route is None or route == route_for(routes, "/"):
@@ -134,7 +132,7 @@ def is_private_path(routes: Sequence[_Rule], path: str) -> bool:
     return not _is_fixed_answer(route) and bool(why_private(routes, route))
 
 
-def reaches_private_front(routes: Sequence[_Rule], path: str) -> bool:
+def reaches_private_front[Rule: (Route, Location)](routes: Sequence[Rule], path: str) -> bool:
     """Check whether ``path`` leads to the application behind a front page that needs consent."""
     route = serving_route(routes, path)
     if route is None or route.kind is RouteKind.FILES or _is_fixed_answer(route):

@@ -1,7 +1,6 @@
 """Finds the route that serves a path, and the site that serves a host name. No I/O."""
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -9,10 +8,8 @@ from engine.topology.model import Route, Site
 from engine.topology.proxy.matching import matches_name, rules_for
 from engine.topology.proxy.model import Location
 
-_Rule = TypeVar("_Rule", Route, Location)
 
-
-def route_for(routes: Sequence[_Rule], path: str) -> _Rule | None:
+def route_for[Rule: (Route, Location)](routes: Sequence[Rule], path: str) -> Rule | None:
     """Return the route that serves a request for ``path``, which may have a query.
 
     An exact match wins, then the first pattern, then the longest prefix. The result is also

@@ -17,7 +17,7 @@ class TreeNode(NamedTuple):
     kind: Literal["site", "service", "external", "route"]
     name: str
     detail: str = ""
-    children: tuple["TreeNode", ...] = ()
+    children: tuple[TreeNode, ...] = ()
     detail_without_node: str | None = None
     """``detail`` without the service's node. None if it names no such node."""
 

@@ -203,7 +203,7 @@ def _unpacked(line: str) -> list[str]:
         return [line]
     try:
         entry = msgspec.json.decode(line, type=dict[str, object])
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return [line]
     inner = next((it for key in _ERROR_KEYS if isinstance(it := entry.get(key), dict)), {})
     fields = {**entry, **cast("dict[str, object]", inner)}

@@ -84,7 +84,7 @@ class Cause(msgspec.Struct, frozen=True):
         """The sentence that names the problem."""
         return self.summary.removesuffix(self.evidence).rstrip()
 
-    def with_evidence(self, *sentences: str) -> "Cause":
+    def with_evidence(self, *sentences: str) -> Cause:
         """Return this cause with further sentences. Empty ones are left out."""
         summary, evidence = (
             " ".join(filter(None, (it, *sentences))) for it in (self.summary, self.evidence)

@@ -37,7 +37,7 @@ def read_web_address(paths: DataPaths) -> WebAddress:
             web_directory(paths) / "address.json", MAX_FILE_BYTES, "delete it"
         )
         return msgspec.json.decode(data, type=WebAddress)
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return WebAddress()
 
 

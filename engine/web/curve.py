@@ -28,7 +28,7 @@ class FailureRateCurve(msgspec.Struct, frozen=True, omit_defaults=True):
         """The highest failure rate, or ``UNKNOWN`` if nothing was measured."""
         return max(self.failing, default=UNKNOWN)
 
-    def after(self, at_ms: int, permille: int) -> "FailureRateCurve":
+    def after(self, at_ms: int, permille: int) -> FailureRateCurve:
         """Return the curve with a measurement at ``at_ms`` added.
 
         Within a step, the newest value wins.
@@ -48,14 +48,14 @@ class FailureRateCurve(msgspec.Struct, frozen=True, omit_defaults=True):
         )
         return grown if len(grown.failing) <= MAX_POINTS else grown._coarser()
 
-    def last(self, points: int) -> "FailureRateCurve":
+    def last(self, points: int) -> FailureRateCurve:
         """Return a curve with only the newest ``points`` points."""
         left_out = max(0, len(self.failing) - points)
         return FailureRateCurve(
             self.begins_ms + left_out * self.step_ms, self.step_ms, self.failing[left_out:]
         )
 
-    def _coarser(self) -> "FailureRateCurve":
+    def _coarser(self) -> FailureRateCurve:
         pairs = (self.failing[it : it + 2] for it in range(0, len(self.failing), 2))
         return FailureRateCurve(self.begins_ms, 2 * self.step_ms, tuple(map(_mean_of_known, pairs)))
 

@@ -5,7 +5,7 @@
 
 import secrets
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import msgspec
 
@@ -38,7 +38,6 @@ from engine.web.exchange import Route, Session, WebRequest, WebResponse
 from engine.web.layout import page
 from engine.web.sessions import describe_store_error
 
-T = TypeVar("T")
 Hex32 = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{64}\Z")]
 Hex64 = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{128}\Z")]
 
@@ -197,7 +196,7 @@ class _DeviceRoutes:
             raise _failure(502, "The engine did not confirm the command", reply.reason)
         return _json({"id": command.command}, 202)
 
-    async def _ask_engine(self, message: DeviceMessage, kind: type[T]) -> T:
+    async def _ask_engine[T](self, message: DeviceMessage, kind: type[T]) -> T:
         reply = await self._app.feed.send(
             SignedCommand(secrets.token_hex(8), encode(message), about=devices.ABOUT)
         )
@@ -227,7 +226,7 @@ def _reporting(
     return respond
 
 
-def _body(request: WebRequest, kind: type[T]) -> T:
+def _body[T](request: WebRequest, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(request.body, type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -4,7 +4,7 @@ import asyncio
 import random
 from collections.abc import Awaitable, Callable, Hashable
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 from engine.core.clock import Clock
 from engine.stream.connection import LinkEvent, ReconnectPending, ReplyReceived, StateReceived
@@ -22,17 +22,14 @@ STALE_AFTER_S = 5.0
 """The age at which the state is out of date. The engine sends one every second."""
 MAX_CACHED_ANSWERS = 64
 
-_Query = TypeVar("_Query", bound=Hashable)
-_Answer = TypeVar("_Answer")
-
 
 class AnswerPendingError(QueryFailed):
     """The engine is still working on its first answer to a query."""
 
 
 class _CachedAnswer(NamedTuple):
-    newest: "asyncio.Task[Any]"
-    previous: "asyncio.Task[Any] | None"
+    newest: asyncio.Task[Any]
+    previous: asyncio.Task[Any] | None
     asked_s: float
 
 
@@ -84,9 +81,9 @@ class EngineFeed:
         self._settled.set()  # Only the first request waits for an engine that hangs.
         return self._state
 
-    async def ask(
-        self, method: Callable[[_Query], Awaitable[_Answer]], query: _Query, max_age_s: float
-    ) -> _Answer:
+    async def ask[Query: Hashable, Answer](
+        self, method: Callable[[Query], Awaitable[Answer]], query: Query, max_age_s: float
+    ) -> Answer:
         """Return the answer of a method of ``queries``. All browsers share it for ``max_age_s``.
 
         While a slow answer is being renewed, the previous one is returned.
@@ -95,7 +92,7 @@ class EngineFeed:
             QueryFailed: The engine has no answer, or has not sent its first one yet.
         """
 
-        async def answer() -> _Answer | QueryFailed:
+        async def answer() -> Answer | QueryFailed:
             try:
                 return await method(query)
             except QueryFailed as error:
@@ -117,7 +114,7 @@ class EngineFeed:
             raise AnswerPendingError("the engine has not answered yet")
         if isinstance(found := finished.result(), QueryFailed):
             raise QueryFailed(str(found))
-        return cast("_Answer", found)
+        return cast("Answer", found)
 
     async def send(self, command: SignedCommand) -> CommandReply:
         """Relay a signed command to the engine unchanged, and return the engine's reply."""

@@ -131,7 +131,7 @@ def format_time(at_ms: int, zone: tzinfo | None, pattern: str = "%H:%M:%S") -> s
     """Format a time in ``zone``, or in the machine's time zone if that is None."""
     try:
         return datetime.fromtimestamp(at_ms / 1_000, zone).astimezone(zone).strftime(pattern)
-    except (ValueError, OverflowError, OSError):  # A log line can carry any time.
+    except ValueError, OverflowError, OSError:  # A log line can carry any time.
         return NOT_MEASURED
 
 

@@ -82,7 +82,7 @@ class PageLinkSigner:
         try:
             until_ms = 1_000 * int(rest[0]) if rest else 0
             person = bytes.fromhex(rest[1]).decode() if rest else ""
-        except (ValueError, IndexError):
+        except ValueError, IndexError:
             return None
         key = self._key_for(person)
         expected = _mac(key, named).encode()

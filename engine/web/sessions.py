@@ -89,7 +89,7 @@ class TokenStore:
         try:
             data = read_bounded_bytes(file, MAX_FILE_BYTES, "delete it")
             return msgspec.json.decode(data, type=Session)
-        except (OSError, Malformed, msgspec.DecodeError):
+        except OSError, Malformed, msgspec.DecodeError:
             return None
 
 

@@ -121,5 +121,5 @@ class RemoteSite(Site):
                 link.sendall(msgspec.json.encode(call) + b"\n")
                 with link.makefile("rb") as file:
                     return msgspec.json.decode(file.readline(MAX_MESSAGE_BYTES), type=_Reply)
-        except (OSError, UnicodeError, msgspec.DecodeError):
+        except OSError, UnicodeError, msgspec.DecodeError:
             return _Reply()

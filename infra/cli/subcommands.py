@@ -152,7 +152,7 @@ def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) ->
     return _report_outcome(args, place, run, conductor.folder)
 
 
-def request_from_args(args: argparse.Namespace, kind: DeployKind) -> "DeploymentRequest":
+def request_from_args(args: argparse.Namespace, kind: DeployKind) -> DeploymentRequest:
     """Build the deployment request from the command-line arguments."""
     from infra.deploy.runner import DeploymentRequest
 
@@ -223,7 +223,7 @@ def _latest_run_status(shelf: DeployRunStore) -> str:
     )
 
 
-def _approval_prompt(place: Environment) -> "ApprovalPrompt":
+def _approval_prompt(place: Environment) -> ApprovalPrompt:
     """Return a function that asks the user to approve a deployment plan.
 
     That function returns None if there is no terminal.

@@ -52,7 +52,7 @@ class AccountLock:
         self.lost = threading.Event()
 
     @contextmanager
-    def held(self) -> Generator["AccountLock"]:
+    def held(self) -> Generator[AccountLock]:
         """Hold the lock inside the context, renewing it from a background thread.
 
         Raises:
@@ -145,7 +145,7 @@ class AccountLock:
             _, etag, _ = self._look()
             if etag == self._etag:
                 self._s3.delete_object(Bucket=self._bucket, Key=self._key)
-        except (ClientError, BotoCoreError):
+        except ClientError, BotoCoreError:
             # The lock becomes stale after 90 s anyway.
             return
 

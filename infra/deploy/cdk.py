@@ -105,7 +105,7 @@ class CdkRunner:
         if code:
             raise CdkFailed(f"cdk {what}: {self._why(start, code)}", code)
 
-    def _wait(self, child: "subprocess.Popen[bytes]", what: str) -> int:
+    def _wait(self, child: subprocess.Popen[bytes], what: str) -> int:
         try:
             return child.wait(COMMAND_TIMEOUT_S)
         except subprocess.TimeoutExpired:
@@ -151,7 +151,7 @@ def _parent_death_hook() -> Callable[[], None] | None:
     return None
 
 
-def _terminate(child: "subprocess.Popen[bytes]") -> None:
+def _terminate(child: subprocess.Popen[bytes]) -> None:
     """Terminate the command and its process group if it is still running."""
     if child.poll() is None:
         os.killpg(child.pid, signal.SIGTERM)

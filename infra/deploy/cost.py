@@ -223,6 +223,6 @@ def _number(value: object, otherwise: float) -> float:
         return otherwise
     try:
         number = float(value)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return otherwise
     return max(0.0, number) if math.isfinite(number) else otherwise

@@ -43,7 +43,7 @@ class _StartedCommand(NamedTuple):
     """A deploy command that this deployer has started."""
 
     verb: DeployVerb
-    process: "subprocess.Popen[bytes]"
+    process: subprocess.Popen[bytes]
     begins: int
     """Offset in the environment's log at which the command's output starts."""
     newest: int

@@ -204,7 +204,7 @@ class DeployRunStore:
         """Path of the JSON file with the health check latencies of the last successful deployment."""
         return self.path / "baseline.json"
 
-    def make(self) -> "DeployRunStore":
+    def make(self) -> DeployRunStore:
         """Create the directory for this environment's deployment records and return ``self``."""
         (self.path / "runs").mkdir(mode=0o700, parents=True, exist_ok=True)
         return self

@@ -83,7 +83,7 @@ def _check_image_builder(ground: PreflightContext) -> PreflightResult:
     builder = os.environ.get("CDK_DOCKER", "docker")
     try:
         subprocess.run([builder, "info"], capture_output=True, timeout=60, check=True)
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         # The CDK builds nothing if the registry already has the image.
         return (
             DeployCheckVerdict.DEGRADED,

@@ -297,7 +297,7 @@ def user_at_host() -> str:
     """Return the current user as ``user@host``, for display."""
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         user = str(os.getuid())
     return f"{user}@{socket.gethostname()}"
 

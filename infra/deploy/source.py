@@ -58,7 +58,7 @@ def _git(repository: Path, *arguments: str) -> bytes:
         return subprocess.run(
             ["git", "-C", str(repository), *arguments], capture_output=True, check=True, timeout=30
         ).stdout
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return b""
 
 

@@ -88,7 +88,7 @@ def _from_cloudwatch(posted: Mapping[str, object]) -> Alarm:
     if isinstance(alarm.get("Message"), str):
         try:
             inner = json.loads(str(alarm["Message"]))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             inner = None
         if not isinstance(inner, dict):
             raise InvalidAlarmPayload(

@@ -45,7 +45,7 @@ def _handle_message(text: object) -> dict[str, object]:
         asked = (
             json.loads(text) if isinstance(text, str) and len(text) <= MAX_MESSAGE_LENGTH else None
         )
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         asked = None
     if not isinstance(asked, dict):
         return {"error": "a message must be a JSON object of at most 4096 characters"}

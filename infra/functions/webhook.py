@@ -34,7 +34,7 @@ def handler(event: ApiGatewayEvent, _context: object) -> dict[str, object]:
         )
     try:
         alarm = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return json_response(400, {"error": "the body is not JSON"})
     if not isinstance(alarm, dict):
         return json_response(400, {"error": "the body is not a JSON object"})

@@ -1,6 +1,6 @@
 # One image for the engine, the agents, the actuator and the bus. The command selects what runs.
 # The CDK builds it with Docker when you deploy to AWS. The emulator needs no image.
-FROM public.ecr.aws/docker/library/python:3.11-slim-bookworm
+FROM public.ecr.aws/docker/library/python:3.15-slim-trixie
 
 # User IDs start at 10000. Each replica's files on EFS belong to a different ID.
 RUN groupadd --gid 10000 swarm && useradd --uid 10000 --gid swarm --no-create-home swarm \

@@ -51,7 +51,7 @@ class EmulatorLaunch:
     """A unique ID that the health endpoint echoes, to detect another process on the port."""
 
     @classmethod
-    def of(cls, folder: Path) -> "EmulatorLaunch":
+    def of(cls, folder: Path) -> EmulatorLaunch:
         """Prepare to start the AWS emulator: create its directory, write a new token and pick a free port."""
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         new_token(folder)

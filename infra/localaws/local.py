@@ -230,7 +230,7 @@ def _read_record(folder: Path) -> _EmulatorRecord | None:
     """Read the emulator's process record from its directory. Return None if missing or invalid."""
     try:
         return msgspec.json.decode((folder / RECORD_FILE).read_bytes(), type=_EmulatorRecord)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
 
 

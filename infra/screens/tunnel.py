@@ -146,7 +146,7 @@ def require_plugin() -> None:
             [PLUGIN, "--version"], capture_output=True, text=True, timeout=10, check=False
         ).stdout.strip()
         version = tuple(map(int, said.split(".")))
-    except (OSError, ValueError, subprocess.TimeoutExpired):
+    except OSError, ValueError, subprocess.TimeoutExpired:
         return  # The version is unknown. Starting a session shows whether the plugin works.
     if version < OLDEST_SUPPORTED:
         raise CloudFailed(f"{PLUGIN} {said} is too old. Get a newer version from {PLUGIN_PAGE}")
@@ -289,7 +289,7 @@ def _until_running(cloud: AwsAccountClient, names: ResourceNames, task: str) -> 
     )
 
 
-def _until_open(port: int, forwarding: "PortForwardingSession | None") -> None:
+def _until_open(port: int, forwarding: PortForwardingSession | None) -> None:
     """Wait until the local ``port`` accepts connections."""
     deadline = time.monotonic() + OPEN_TIMEOUT_S
     while time.monotonic() < deadline:

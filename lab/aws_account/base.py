@@ -12,7 +12,7 @@ from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
 from socketserver import BaseServer
-from typing import Any, ClassVar, NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple
 
 import boto3
 
@@ -25,7 +25,6 @@ from lab.aws_account.stores import Stores
 from lab.scorecard.responder import HarnessError
 
 START_S, WORKS_S = 180, 10
-_Running = TypeVar("_Running", bound="Account")
 
 
 class Scenario(NamedTuple):
@@ -136,9 +135,9 @@ class Account(ABC):
 
 
 @asynccontextmanager
-async def running_account(
-    kind: type[_Running], folder: Path, delays: Delays
-) -> AsyncGenerator[_Running]:
+async def running_account[Running: "Account"](
+    kind: type[Running], folder: Path, delays: Delays
+) -> AsyncGenerator[Running]:
     """Run a new account on the loopback interface, with all its files in ``folder``.
 
     Raises:

@@ -198,7 +198,7 @@ class SampleResources(Resources):
         for name, variables in (("api", {"TABLE": "carts"}), ("worker", {})):
             aws("lambda").create_function(
                 FunctionName=name,
-                Runtime="python3.11",
+                Runtime="python3.14",
                 Role=self._role(name, "lambda"),
                 Handler="function.handler",
                 Code={"ZipFile": code.getvalue()},

@@ -83,7 +83,7 @@ class Stores:
         for _ in range(120):
             try:
                 return await asyncio.to_thread(self._create_schema)
-            except (OSError, pg8000.native.Error):
+            except OSError, pg8000.native.Error:
                 await asyncio.sleep(0.5)
         raise HarnessError("PostgreSQL did not start; see stores.log")
 

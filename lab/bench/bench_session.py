@@ -4,7 +4,6 @@ import threading
 import time
 from collections.abc import Callable, Generator, Iterable
 from contextlib import contextmanager
-from typing import TypeVar
 
 from lab.bench.figure import Figure
 from lab.bench.reference_work import REFERENCE_MS, ReferenceTimer, relative_to_reference
@@ -18,7 +17,6 @@ HEARTBEAT_S = 10.0
 
 ProgressCallback = Callable[[str], None]
 """A callback that receives one line of progress output."""
-Result = TypeVar("Result")
 
 
 class BenchSession:
@@ -46,7 +44,7 @@ class BenchSession:
         """The results collected so far."""
 
     @classmethod
-    def of(cls, say: ProgressCallback) -> "BenchSession":
+    def of(cls, say: ProgressCallback) -> BenchSession:
         """Return a benchmark session that reports progress to the given callback.
 
         If the argument is already a session, return it unchanged.
@@ -62,7 +60,7 @@ class BenchSession:
         """Return how many of ``count`` repetitions to run, so that a slow machine takes no longer."""
         return max(1, round(count * min(1.0, REFERENCE_MS / self.reference.clock_ms)))
 
-    def rounds(
+    def rounds[Result](
         self, count: int, measure: Callable[[int], Result], share: float = 1.0
     ) -> list[Result]:
         """Call ``measure`` with each round number and return the results.

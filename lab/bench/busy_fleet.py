@@ -179,7 +179,7 @@ class _TelemetryLoad:
             async with self._session.post(sent.path, data=sent.body, headers=headers) as answer:
                 self.answers[answer.status] += 1
                 is_taken = answer.status == 200
-        except (ClientError, TimeoutError):
+        except ClientError, TimeoutError:
             self.answers[0] += 1
             return False
         self._taken_bytes += len(sent.body) * is_taken

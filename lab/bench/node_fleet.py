@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import redirect_stdout, suppress
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 from aiohttp import ClientError, ClientSession
@@ -53,9 +52,6 @@ http {{ client_body_temp_path {0}; proxy_temp_path {0}; fastcgi_temp_path {0};
 uwsgi_temp_path {0}; scgi_temp_path {0}; access_log {0}/access.log;
 server {{ listen {1}; server_name www.{2}.test; location / {{ proxy_pass http://127.0.0.1:{3}; }}
 location /api {{ proxy_pass http://127.0.0.1:{4}/; }} }} }}"""
-
-
-_Item = TypeVar("_Item")
 
 
 class FleetCost(msgspec.Struct, frozen=True):
@@ -101,7 +97,7 @@ class _GrowingFleet:
             agents=1,
         ).run()
 
-    def _to_all(self, send: Callable[[SimulatedNode, _Item], None], item: _Item) -> None:
+    def _to_all[Item](self, send: Callable[[SimulatedNode, Item], None], item: Item) -> None:
         # Real nodes do not report at the same instant, so the copies are spread over a second.
         for index, node in enumerate(self._nodes if self._is_copying else ()):
             asyncio.get_running_loop().call_later(index / len(self._nodes), send, node, item)

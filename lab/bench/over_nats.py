@@ -48,7 +48,7 @@ class BusCost(msgspec.Struct, frozen=True):
 class NatsCommittee:
     """Five running replicas connected through NATS. Created by ``running_committee``."""
 
-    def __init__(self, bench: BenchCommittee, submitter: Submitter, pid: int, echo: "Echo") -> None:
+    def __init__(self, bench: BenchCommittee, submitter: Submitter, pid: int, echo: Echo) -> None:
         self._bench = bench
         self._submitter = submitter
         self._pid = pid

@@ -102,7 +102,7 @@ def measure(roots: Mapping[str, int], wait: Callable[[], object]) -> dict[str, T
 def _written_mb(pid: int) -> float:
     try:
         lines = Path(f"/proc/{pid}/io").read_text().splitlines()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return 0.0
     return sum(int(it.split()[1]) for it in lines if it.startswith("write_bytes:")) / 2**20
 
@@ -110,7 +110,7 @@ def _written_mb(pid: int) -> float:
 def _pss_mb(pid: int) -> float:
     try:
         lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return 0.0
     return sum(int(it.split()[1]) for it in lines if it.startswith("Pss:")) / 1024
 

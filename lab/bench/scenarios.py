@@ -55,7 +55,7 @@ FAILS = ServiceImpairment(error_share=0.6)
 class ScenarioShop(SimulatedShop):
     """A simulated shop for scripted fault scenarios, in which all agents see the same telemetry."""
 
-    def __init__(self, scene: "ShopScenario") -> None:
+    def __init__(self, scene: ShopScenario) -> None:
         """Create a healthy shop with the given scenario's request rate and failure rate."""
         super().__init__(per_second=scene.per_second, fail_share=scene.fail_share)
         self.window = SlidingWindow(

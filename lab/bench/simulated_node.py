@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -49,7 +48,6 @@ API_PORT = 8102
 JOIN_TIMEOUT_S = 300.0
 _BROADCASTS = (f"{FREEZE_SUBJECT}.*", f"{PEERS_SUBJECT}.*", "head.*", "trouble.*")
 """The subjects on which an idle node receives messages that need no answer."""
-_Value = TypeVar("_Value")
 
 
 def address_of(number: int) -> str:
@@ -117,7 +115,7 @@ class SimulatedNode:
         finally:
             await bus.close()
 
-    def _renamed(self, value: _Value) -> _Value:
+    def _renamed[Value](self, value: Value) -> Value:
         # Both names have the same length, so the encoding stays valid.
         data = msgspec.msgpack.encode(value).replace(HOST.encode(), self.name.encode())
         return msgspec.msgpack.decode(data, type=type(value))

@@ -60,7 +60,7 @@ async def _attack(port: int, rng: random.Random) -> None:
             writer.write(rng.choice(list(ATTACKS.values())))
             async with asyncio.timeout(READ_S):
                 await reader.read()
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             pass
         else:
             writer.close()

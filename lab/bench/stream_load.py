@@ -206,7 +206,7 @@ class StreamClientPool:
         while True:
             try:
                 data = client.raw.recv(65536)
-            except (BlockingIOError, ssl.SSLWantReadError):
+            except BlockingIOError, ssl.SSLWantReadError:
                 return count
             except OSError:
                 data = b""

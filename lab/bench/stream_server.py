@@ -215,5 +215,5 @@ def main(kind: str, count: int, hz: float, size: int) -> None:
 if __name__ == "__main__":
     try:
         main(sys.argv[1], int(sys.argv[2]), float(sys.argv[3]), int(sys.argv[4]))
-    except (KeyboardInterrupt, BrokenPipeError, ConnectionResetError):
+    except KeyboardInterrupt, BrokenPipeError, ConnectionResetError:
         sys.exit(0)

@@ -18,7 +18,7 @@ class NoScreen(RuntimeError):
     """No virtual display could be started. The message includes the install command."""
 
 
-def start_screen(size: str = "1600x1000x24") -> tuple["subprocess.Popen[bytes]", str]:
+def start_screen(size: str = "1600x1000x24") -> tuple[subprocess.Popen[bytes], str]:
     """Start Xvfb and return its process and display name. The caller must stop the process.
 
     Raises:

@@ -89,7 +89,7 @@ def run(args: argparse.Namespace) -> int:
     return int(any(it.errors for it in scores) or len(scores) < len(chosen))
 
 
-def _play(names: Sequence[str], args: argparse.Namespace) -> Iterator["Score"]:
+def _play(names: Sequence[str], args: argparse.Namespace) -> Iterator[Score]:
     import msgspec
 
     from lab.aws_account.player import RESULT_FILE, Score

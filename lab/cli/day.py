@@ -100,8 +100,8 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _load_scenarios(
-    args: argparse.Namespace, fleet: "Manifest", settings: "EngineSettings"
-) -> tuple["SoakTestConfig", list["CustomSoakScenario | BuiltinSoakScenario"]]:
+    args: argparse.Namespace, fleet: Manifest, settings: EngineSettings
+) -> tuple[SoakTestConfig, list[CustomSoakScenario | BuiltinSoakScenario]]:
     """Load the soak test file and return it with the scenarios that ``--only`` selects."""
     from engine.core.io.toml_files import toml_text
     from lab.soak.scenarios import read_soak_config, soak_scenarios
@@ -126,7 +126,7 @@ def _load_scenarios(
 
 
 async def _measure(
-    args: argparse.Namespace, watched: "ObservedInstance", settings: "EngineSettings"
+    args: argparse.Namespace, watched: ObservedInstance, settings: EngineSettings
 ) -> int:
     """Measure and print the overhead that monitoring causes in the services.
 
@@ -151,7 +151,7 @@ async def _measure(
     return 0
 
 
-def _list(scenes: Sequence["CustomSoakScenario | BuiltinSoakScenario"]) -> None:
+def _list(scenes: Sequence[CustomSoakScenario | BuiltinSoakScenario]) -> None:
     width = max(len(it.name) for it in scenes)
     for scene in scenes:
         kind = "quiet" if scene.quiet else "work " if scene.planned else "fault"
@@ -163,11 +163,11 @@ def _list(scenes: Sequence["CustomSoakScenario | BuiltinSoakScenario"]) -> None:
 
 async def _play(
     args: argparse.Namespace,
-    watched: "ObservedInstance",
-    settings: "EngineSettings",
-    day: "SoakTestConfig",
-    scenes: list["CustomSoakScenario | BuiltinSoakScenario"],
-    kept: "SoakProgressFile",
+    watched: ObservedInstance,
+    settings: EngineSettings,
+    day: SoakTestConfig,
+    scenes: list[CustomSoakScenario | BuiltinSoakScenario],
+    kept: SoakProgressFile,
 ) -> int:
     from lab.soak.runner import SoakRunner
     from lab.soak.table import describe_outcome
@@ -208,8 +208,8 @@ def _print_line(line: str) -> None:
 def _announce_and_confirm(
     args: argparse.Namespace,
     paths: DataPaths,
-    day: "SoakTestConfig",
-    left: Sequence["CustomSoakScenario | BuiltinSoakScenario"],
+    day: SoakTestConfig,
+    left: Sequence[CustomSoakScenario | BuiltinSoakScenario],
     played: int,
 ) -> None:
     """Describe the scenarios and the affected fleet, and ask the user to confirm.
@@ -239,7 +239,7 @@ def _confirm(args: argparse.Namespace) -> None:
         raise CommandError("nothing was done")
 
 
-async def _until_ready(watched: "ObservedInstance") -> None:
+async def _until_ready(watched: ObservedInstance) -> None:
     """Wait until the swarm is ready and has no open incident.
 
     Raises:
@@ -251,7 +251,7 @@ async def _until_ready(watched: "ObservedInstance") -> None:
         raise CommandError(f"{why}; see {COMMAND} console --data-dir {watched.paths.root}")
 
 
-def _report_results(file: Path | None, results: Sequence["SoakScenarioResult"]) -> None:
+def _report_results(file: Path | None, results: Sequence[SoakScenarioResult]) -> None:
     """Print the results table, and write the ``--json`` file if requested."""
     from lab.soak.table import MonitoringCost, summary_lines, table_lines
 

@@ -6,7 +6,6 @@ Each run has its own directory, which is written atomically.
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -136,10 +135,11 @@ class ComparisonRunStore:
 
 _run = msgspec.json.Decoder(StoredRun)
 _setting = msgspec.json.Decoder(ComparisonSettings)
-_Kept = TypeVar("_Kept", StoredRun, ComparisonSettings)
 
 
-def _read(path: Path, decoder: msgspec.json.Decoder[_Kept]) -> _Kept:
+def _read[Kept: (StoredRun, ComparisonSettings)](
+    path: Path, decoder: msgspec.json.Decoder[Kept]
+) -> Kept:
     try:
         return decoder.decode(path.read_bytes())
     except (msgspec.DecodeError, UnicodeDecodeError) as error:

@@ -3,13 +3,12 @@
 import random
 from collections.abc import Callable, Sequence
 from itertools import groupby
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 RESAMPLES = 1_000
 CONFIDENCE_LEVEL = 0.95
 """The fraction of bootstrap resamples that a confidence interval covers."""
 _ROUNDING = 1e-9
-Sample = TypeVar("Sample")
 
 
 class ObservedDuration(NamedTuple):
@@ -65,7 +64,7 @@ def restricted_mean(curve: Sequence[SurvivalPoint], cap_s: float) -> float:
     )
 
 
-def bootstrap_interval(
+def bootstrap_interval[Sample](
     sample: Sequence[Sample], statistic: Callable[[Sequence[Sample]], float], seed: int
 ) -> tuple[float, float]:
     """Return the 95 % percentile bootstrap interval of ``statistic``.

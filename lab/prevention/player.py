@@ -177,7 +177,7 @@ class TrendPlayer:
             return "timeout"
         except aiohttp.ClientSSLError:
             return "tls"
-        except (aiohttp.ClientError, OSError):
+        except aiohttp.ClientError, OSError:
             return REFUSED
 
     async def _require(self, scenario: Scenario, script: str) -> None:

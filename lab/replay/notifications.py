@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport  # noqa: TC001
+from engine.checks.model import CheckReport
 from engine.config.loader import EngineSettings
 from engine.consensus.state_machine import StateEvent
 from engine.core.types import LedgerEntry

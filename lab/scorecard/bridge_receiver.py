@@ -4,7 +4,6 @@ There they outlive every host, and the standby notifier can reach them. The prod
 HTTP only to loopback, so the hosts get the receivers' certificate.
 """
 
-import ctypes
 import os
 import socket
 import ssl
@@ -15,16 +14,13 @@ from pathlib import Path
 
 from engine.core.net.certificates import own_certificate
 
-CLONE_NEWNET = 0x40000000
-
 
 def listen_on_bridge(mounts: Path, address: str) -> socket.socket:
     """Return a listening socket at ``address`` in the network namespace of the fleet's bridge."""
 
     def listen() -> socket.socket:
         with (mounts / "net").open("rb") as namespace:
-            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET):
-                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+            os.setns(namespace, os.CLONE_NEWNET)
         return socket.create_server((address, 0))
 
     # Only the calling thread changes its namespace, and this one ends afterwards.

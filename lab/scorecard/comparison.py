@@ -130,7 +130,7 @@ def comparison_lines(comparison: Comparison) -> Iterator[str]:
         table.append([it.fleet, name, *(c for both in zip(*sides, strict=True) for c in both)])
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for cells in table:
-        yield "  ".join(map(str.ljust, cells, widths)).rstrip()
+        yield "  ".join(map(str.ljust, cells, widths, strict=False)).rstrip()
     yield ""
     yield (
         f"Failed visits count until {comparison.horizon_s:.0f} s after a fault's first effect. "

@@ -35,7 +35,7 @@ class ResultStore:
         """Return a stored result, or None if it is missing or damaged."""
         try:
             return msgspec.json.decode(self._path(fleet, scene).read_bytes(), type=SceneResult)
-        except (FileNotFoundError, msgspec.DecodeError):
+        except FileNotFoundError, msgspec.DecodeError:
             return None
 
     def save(self, fleet: str, scene: str, result: SceneResult) -> None:
@@ -83,7 +83,7 @@ def current_commit() -> str:
     try:
         commit = _git("rev-parse", "--short=8", "HEAD").decode().strip()
         changes = _git("diff", "HEAD")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return "unknown"
     return f"{commit}+{hashlib.sha256(changes).hexdigest()[:6]}" if changes else commit
 

@@ -113,7 +113,7 @@ def _notes(scored: Sequence[tuple[Row, Score]]) -> Iterator[str]:
 def _aligned(table: Sequence[Sequence[str]]) -> Iterator[str]:
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for cells in table:
-        yield "  ".join(map(str.ljust, cells, widths)).rstrip()
+        yield "  ".join(map(str.ljust, cells, widths, strict=False)).rstrip()
 
 
 def _valid_score(row: Row) -> Score | None:

@@ -103,7 +103,7 @@ class Visitors:
             result = "tls"
         except aiohttp.ClientResponseError as error:
             result = str(error.status)
-        except (aiohttp.ClientError, OSError):
+        except aiohttp.ClientError, OSError:
             result = "connection"
         return Visit(round(started_at, 3), journey.name, result, round(time.time() - started_at, 3))
 

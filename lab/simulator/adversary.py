@@ -135,7 +135,7 @@ class SimulatedAttacker:
             packet = self.committee.unpack(frame)
             if isinstance(packet, (Vote, ProposalPacket)):
                 return packet, self.committee.read(packet.frame)
-        except (Malformed, FrameRejected):
+        except Malformed, FrameRejected:
             return None, None
         return packet, None
 

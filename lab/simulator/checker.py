@@ -140,7 +140,7 @@ class Checker:
                     if not own or self._members.persons[key] != person:
                         return None
                     return message if committee.signed(packet.frame, message) else None
-        except (Malformed, FrameRejected):
+        except Malformed, FrameRejected:
             pass
         return None
 

@@ -55,7 +55,7 @@ class NodeEnvironment(Protocol):
         """The current virtual time in milliseconds."""
         ...
 
-    def post(self, sender: "Node", receiver: AgentId, frame: bytes) -> None:
+    def post(self, sender: Node, receiver: AgentId, frame: bytes) -> None:
         """Send a frame over the simulated network."""
         ...
 
@@ -125,7 +125,7 @@ class Node:
         keys = self.epochs.constitution.agent_keys()
         return keys[self.agent] == self.signer.public_key
 
-    def follow(self, source: "Node") -> None:
+    def follow(self, source: Node) -> None:
         """Copy and verify log entries from the given node while this replacement node is inactive.
 
         This node starts its replica once it has proof that the old configuration period (epoch) has

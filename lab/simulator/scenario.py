@@ -60,7 +60,7 @@ class Scenario(msgspec.Struct, frozen=True):
     liars: tuple[int, ...]
     items: tuple[Item, ...]
 
-    def only(self, kept: frozenset[int]) -> "Scenario":
+    def only(self, kept: frozenset[int]) -> Scenario:
         """Return a copy of the scenario with only the faults and events that have the given indexes."""
         items = tuple(item for place, item in enumerate(self.items) if place in kept)
         return msgspec.structs.replace(self, items=items)

@@ -155,7 +155,7 @@ class Twins:
         self._check(playing)
         return tuple(playing.instances)
 
-    def _check(self, played: "_Round") -> None:
+    def _check(self, played: _Round) -> None:
         ledgers = [it.ledger for it in self._honest(tuple(played.instances))]
         longest = max(ledgers, key=len)
         if any(ledger != longest[: len(ledger)] for ledger in ledgers):

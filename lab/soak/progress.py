@@ -47,7 +47,7 @@ class SoakProgressFile:
         self._path = path
         try:
             self.sofar = msgspec.json.decode(path.read_bytes(), type=SoakProgress)
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             self.sofar = SoakProgress()
 
     def known(self, scene: SoakScenario) -> SoakScenarioResult | None:

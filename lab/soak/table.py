@@ -37,7 +37,7 @@ class MonitoringCost(msgspec.Struct, frozen=True):
     """The part of ``span_s`` during which the swarm's requests to the fleet were counted."""
     requests: int = 0
 
-    def __add__(self, other: "MonitoringCost") -> "MonitoringCost":
+    def __add__(self, other: MonitoringCost) -> MonitoringCost:
         """Return the sum of both costs."""
         return MonitoringCost(
             self.span_s + other.span_s,

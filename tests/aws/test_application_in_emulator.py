@@ -208,7 +208,8 @@ def ask(aws: RunningEmulator, api: str, path: str, **more: Any) -> tuple[int, di
         with urlopen(request, timeout=30) as answer:
             return answer.status, json.loads(answer.read())
     except HTTPError as error:
-        return error.code, json.loads(error.read())
+        with error:
+            return error.code, json.loads(error.read())
 
 
 async def test_the_health_endpoint_and_the_webhook_respond(deployed: Deployed) -> None:

@@ -169,7 +169,7 @@ class Account:
         self.poll_s = 0.01
         self.looks = 0
 
-    def client(self, _: str) -> "Account":
+    def client(self, _: str) -> Account:
         return self
 
     def outputs(self, _: object) -> dict[str, str]:

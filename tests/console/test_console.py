@@ -98,7 +98,7 @@ class Stage:
     @asynccontextmanager
     async def console(
         self, size: tuple[int, int] = (140, 45), *, started_by_up: bool = False
-    ) -> AsyncGenerator[tuple[ConsoleApp, "Pilot[ExitChoice]"]]:
+    ) -> AsyncGenerator[tuple[ConsoleApp, Pilot[ExitChoice]]]:
         """Run only the console."""
         app = ConsoleApp(self.place, zone=UTC, started_by_up=started_by_up)
         async with app.run_test(size=size) as pilot:
@@ -108,7 +108,7 @@ class Stage:
     @asynccontextmanager
     async def both(
         self, state: ScreenState, size: tuple[int, int] = (140, 45)
-    ) -> AsyncGenerator[tuple[Hub, ConsoleApp, "Pilot[ExitChoice]"]]:
+    ) -> AsyncGenerator[tuple[Hub, ConsoleApp, Pilot[ExitChoice]]]:
         """Run the engine and the console, and wait until the console shows ``state``."""
         async with self.engine(state) as hub, self.console(size) as (app, pilot):
             await until(lambda: app.store.live == state)
@@ -134,7 +134,7 @@ def whole_screen(app: ConsoleApp) -> str:
     return "\n".join(strip.text.rstrip() for strip in app.screen._compositor.render_strips())
 
 
-async def press(pilot: "Pilot[ExitChoice]", *keys: str) -> None:
+async def press(pilot: Pilot[ExitChoice], *keys: str) -> None:
     await pilot.press(*keys)
     await pilot.pause()
 

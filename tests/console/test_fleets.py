@@ -32,7 +32,7 @@ class Two:
         return [FleetEndpoint(name, name, stage.place) for name, stage in self.stages.items()]
 
     @asynccontextmanager
-    async def console(self) -> AsyncGenerator[tuple[FleetsApp, "Pilot[ExitChoice]"]]:
+    async def console(self) -> AsyncGenerator[tuple[FleetsApp, Pilot[ExitChoice]]]:
         """Run the console, showing the fleet list."""
         watch = FleetPoller(self.known, lambda: incident_states.START_MS)
         app = FleetsApp(

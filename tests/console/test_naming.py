@@ -38,7 +38,7 @@ OPEN = QuestionRow(
 class Asked:
     """A console that prompts for service names, and the answers that it sent."""
 
-    def __init__(self, hub: Hub, app: ConsoleApp, pilot: "Pilot[ExitChoice]") -> None:
+    def __init__(self, hub: Hub, app: ConsoleApp, pilot: Pilot[ExitChoice]) -> None:
         self.hub, self.app, self.pilot = hub, app, pilot
 
     async def press(self, key: str, wanted: str) -> None:

@@ -51,7 +51,7 @@ class Desk(NamedTuple):
 
     hub: Hub
     app: ConsoleApp
-    pilot: "Pilot[ExitChoice]"
+    pilot: Pilot[ExitChoice]
 
     async def sees(self, *texts: str) -> None:
         await until(lambda: all(text in whole_screen(self.app) for text in texts))

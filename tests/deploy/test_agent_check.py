@@ -25,11 +25,11 @@ class Account:
         self._ages_s = ages_s
         self._page: dict[str, list[str]] = {}
 
-    def client(self, _service: str) -> "Account":
+    def client(self, _service: str) -> Account:
         """Return this object as the client of every service."""
         return self
 
-    def get_paginator(self, operation: str) -> "Account":
+    def get_paginator(self, operation: str) -> Account:
         """Return the paginator of an operation."""
         self._page = {"list_services": {"serviceArns": ["arn"]}}.get(
             operation, {"agentSummaries": []}

@@ -333,7 +333,7 @@ small.conduct(DeployKind(kind), Path(assembly) if assembly else None, well=well)
 
 def dies(
     small: Small, kind: DeployKind, where: str, assembly: Path | None = None, visibility: str = ""
-) -> "subprocess.CompletedProcess[str]":
+) -> subprocess.CompletedProcess[str]:
     """Run a deployment that exits after step ``where``, before the step is journalled."""
     arguments = (
         small.emulator,

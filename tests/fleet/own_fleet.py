@@ -303,5 +303,5 @@ class OwnFleet:
         try:
             async with session.get(f"http://127.0.0.1:{port}{path}") as answer:
                 return answer.status
-        except (aiohttp.ClientError, TimeoutError):
+        except aiohttp.ClientError, TimeoutError:
             return 0

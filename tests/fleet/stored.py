@@ -86,7 +86,7 @@ class GoingOn:
         by_hand(self.paths.stream_address.exists, 40, "a stream for screens")
         self._processes.append(self._start("story", "console", "--plain", "--run-dir", root))
 
-    def _start(self, name: str, *words: str) -> "subprocess.Popen[bytes]":
+    def _start(self, name: str, *words: str) -> subprocess.Popen[bytes]:
         with (self.folder / f"{name}.said").open("wb") as said:
             return subprocess.Popen(
                 [sys.executable, str(self._program / "main.py"), *words],

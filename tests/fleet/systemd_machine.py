@@ -72,7 +72,7 @@ class SystemdMachine:
         assert not done.returncode, f"{argv}: {done.stderr}"
         return done.stdout.strip()
 
-    def _try(self, *argv: str, given: str = "") -> "subprocess.CompletedProcess[str]":
+    def _try(self, *argv: str, given: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             ("nsenter", f"--target={self.init}", "--all", "--", *argv),
             env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},

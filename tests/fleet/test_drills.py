@@ -237,7 +237,7 @@ def checks(path: Path, keys: Path) -> list[str]:
     return list(verify(path, keys))
 
 
-def main_verify(drills: Drills, *words: str) -> "subprocess.CompletedProcess[str]":
+def main_verify(drills: Drills, *words: str) -> subprocess.CompletedProcess[str]:
     with patch.dict(os.environ, XDG_STATE_HOME=str(drills.state)):
         return run_main("verify", *words)
 

@@ -89,7 +89,7 @@ class Site:
         return output
 
     @asynccontextmanager
-    async def process(self, *words: str, log: str = "") -> AsyncGenerator["Terminal"]:
+    async def process(self, *words: str, log: str = "") -> AsyncGenerator[Terminal]:
         with (self.folder / f"{log or 'command'}.log").open("wb") as file:
             process = await asyncio.create_subprocess_exec(
                 *words,
@@ -107,7 +107,7 @@ class Site:
                 process.terminate()
             await process.wait()
 
-    def add_device(self) -> AbstractAsyncContextManager["Terminal"]:
+    def add_device(self) -> AbstractAsyncContextManager[Terminal]:
         return self.process(*command("access", "add-device", "--data-dir", str(self.paths.root)))
 
 

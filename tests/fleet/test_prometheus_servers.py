@@ -5,6 +5,7 @@ import json
 import socket
 import subprocess
 import time
+import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -58,6 +59,8 @@ def wait_until(is_done: Callable[[], object]) -> None:
         try:
             if is_done():
                 return
+        except urllib.error.HTTPError as error:
+            error.close()
         except OSError:
             pass
         time.sleep(0.1)

@@ -14,7 +14,7 @@ def test_no_core_imports_a_shell(monkeypatch: pytest.MonkeyPatch) -> None:
     settings = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["tool"]["importlinter"]
     contract = next(it for it in settings["contracts"] if it["id"] == "pure")
     graph = grimp.build_graph(*settings["root_packages"], cache_dir=None)
-    allowed = [line.split(" -> ") for line in contract["ignore_imports"]]
+    allowed = [line.split(" -> ") for line in contract["ignored_imports"]]
     shells = {
         module
         for name, imported in allowed

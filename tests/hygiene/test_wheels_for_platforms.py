@@ -20,7 +20,7 @@ PLATFORMS = (
 def test_there_are_wheels_for_five_platforms_and_each_python(tmp_path: Path) -> None:
     each = [
         f"sys_platform == '{system}' and platform_machine == '{machine}' "
-        "and platform_python_implementation == 'CPython' and python_version < '3.15'"
+        "and platform_python_implementation == 'CPython'"
         for system, machine in PLATFORMS
     ]
     project = (ROOT / "pyproject.toml").read_text().partition("\n[tool.")[0]
@@ -37,7 +37,7 @@ def test_there_are_wheels_for_five_platforms_and_each_python(tmp_path: Path) -> 
                 "--quiet",
                 "--universal",
             ),
-            *("--only-binary=:all:", "--python-version=3.11", "--extra=shop", "--extra=window"),
+            *("--only-binary=:all:", "--python-version=3.14", "--extra=shop", "--extra=window"),
             *("--no-header", "--no-annotate", "pyproject.toml"),
         ),
         cwd=tmp_path,

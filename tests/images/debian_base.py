@@ -6,7 +6,8 @@ from pathlib import Path
 from tests.fleet.docker_machine import DockerMachine
 from tests.programs import MACHINE_PATH
 
-SUITE = "trixie"
+SUITE = "testing"
+"""The Python of Debian 13 is too old."""
 PACKAGES = "python3,python3-pip,ca-certificates,netbase,tzdata"
 UNNEEDED = ("usr/share/doc", "usr/share/man", "usr/share/locale", "var/lib/apt/lists")
 SEARCHED = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -381,7 +381,7 @@ def test_a_damaged_binary_frame_is_a_message_or_malformed(data: st.DataObject) -
     for damaged in (bytes(frame), bytes(frame[:cut])):
         try:
             read_message(damaged, StateSnapshot(1, 2, old))
-        except (Malformed, OutOfOrder):
+        except Malformed, OutOfOrder:
             continue
 
 
@@ -391,7 +391,7 @@ def test_any_bytes_behind_a_header_are_a_message_or_malformed(kind: int, body: b
         read_message(
             pack_header(BinaryFrameKind(kind), 1, 3, 2, 5) + body, StateSnapshot(1, 2, story()[-1])
         )
-    except (Malformed, OutOfOrder):
+    except Malformed, OutOfOrder:
         return
 
 

@@ -66,7 +66,7 @@ class Conversation(socketserver.StreamRequestHandler):
                 self._say("220 go ahead")
                 try:
                     self.connection = server.trust.wrap_socket(self.connection, server_side=True)
-                except (ssl.SSLError, OSError):
+                except ssl.SSLError, OSError:
                     return
                 self.rfile = self.connection.makefile("rb")
                 secure = True

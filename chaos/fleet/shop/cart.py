@@ -71,7 +71,7 @@ class CartService:
             length = await self._redis.llen(name)
         except TimeoutError:
             raise CallFailed("redis", "timed out") from None
-        except (RedisError, OSError):
+        except RedisError, OSError:
             raise CallFailed("redis", "connection failed") from None
         return web.json_response({"entries": length})
 
@@ -88,7 +88,7 @@ class CartService:
                 await pipeline.execute()
         except TimeoutError:
             raise CallFailed("redis", "timed out") from None
-        except (RedisError, OSError):
+        except RedisError, OSError:
             raise CallFailed("redis", "connection failed") from None
         return web.json_response({"state": "kept"})
 

@@ -55,7 +55,7 @@ class ShopServiceHost:
     @classmethod
     def of(
         cls, name: str, wiring: Wiring, caller: ShopServiceClient, log: ShopServiceLog
-    ) -> "ShopServiceHost":
+    ) -> ShopServiceHost:
         """Load the business logic of the shop service ``name``, importing only that service's module."""
         module = importlib.import_module(f"chaos.fleet.shop.{name}")
         return cls(cast(ShopServiceLogic, module.open_part(wiring, caller, log)))

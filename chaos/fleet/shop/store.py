@@ -87,7 +87,7 @@ class ShopDatabaseClient:
             raise CallFailed("postgres", "connection failed", str(error)) from None
         except TimeoutError:
             raise CallFailed("postgres", "timed out") from None
-        except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError):
+        except asyncpg.PostgresError, asyncpg.InterfaceError, OSError:
             raise CallFailed("postgres", "connection failed") from None
 
     async def close(self) -> None:

@@ -46,13 +46,13 @@ class _Segment:
     def __init__(self, rank: int, *spans: TextSpan, right: bool = False) -> None:
         self.rank, self.spans, self.right = rank, spans, right
 
-    def dimmed(self) -> "_Segment":
+    def dimmed(self) -> _Segment:
         """Return a greyed-out copy, for data that may be stale."""
         return _Segment(
             self.rank, *(TextSpan(span.text, TextRole.DIM) for span in self.spans), right=self.right
         )
 
-    def brief(self, spare: int = 0) -> "_Segment":
+    def brief(self, spare: int = 0) -> _Segment:
         """Return this segment of the top line, shortened if it is the incident's title.
 
         A title reads "symptom: cause". The symptom is kept, followed by up to ``spare`` more terminal cells.

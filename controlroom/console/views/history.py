@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import closing
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
@@ -32,8 +32,6 @@ MAX_TEXT_WIDTH = 120
 UNCONFIRMED_STATUSES = frozenset({"claimed", "unfounded"})
 """Statuses of incidents that only one agent reported. These incidents are not listed."""
 MIN_HEIGHT_FOR_CHARTS = 16
-
-T = TypeVar("T")
 
 
 class _SummaryQuery(StreamQuery, frozen=True):
@@ -178,7 +176,7 @@ class HistoryView(View):
     def _has_ledger(self) -> bool:
         return self.context.past is not None and not self._ledger.error
 
-    async def _in_ledger(self, read: Callable[[PastIncidents], T]) -> T:
+    async def _in_ledger[T](self, read: Callable[[PastIncidents], T]) -> T:
         """Call ``read`` with the open ledger in a thread.
 
         Raises:

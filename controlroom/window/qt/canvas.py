@@ -19,10 +19,12 @@ from controlroom.window.scene.vtk_actors import SceneActors, point_camera
 class Canvas(Protocol):
     """A widget that shows the scene."""
 
-    renderer: vtkRenderer
     stage: SceneActors
     shown: Any
     """Qt signal that is emitted when a frame is on screen."""
+
+    @property
+    def renderer(self) -> vtkRenderer: ...
 
     def show_frame(self, eye: SceneCamera) -> None:
         """Render the 3D scene as seen from the given camera."""
@@ -49,7 +51,7 @@ class GpuCanvas(QtInteractor):
         """Render the 3D scene as seen from the given camera."""
         point_camera(self.renderer, eye)
         self.stage.refresh()
-        self.update()
+        self.update()  # type: ignore[no-untyped-call]
 
     def paintGL(self) -> None:
         """Draw the scene, unless the window is closing."""

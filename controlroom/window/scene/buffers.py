@@ -68,7 +68,7 @@ class PointBuffer:
         self.directions[rows] = directions
         self.count += len(places)
 
-    def extend(self, other: "PointBuffer") -> None:
+    def extend(self, other: PointBuffer) -> None:
         """Append the points of another buffer."""
         if other.count:
             rows = slice(other.count)

@@ -191,4 +191,4 @@ def _curves(places: Floats, ends: Numbers, points: int) -> Floats:
         (1 - u) ** 2 * start[:, None] + 2 * u * (1 - u) * middle[:, None] + u**2 * stop[:, None]
     )
     curves[..., 2] += 0.14
-    return curves.astype(np.float32)
+    return np.asarray(curves, np.float32)

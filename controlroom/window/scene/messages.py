@@ -77,7 +77,7 @@ class MessageRows(NamedTuple):
     records: Numbers
     """Number of records that the row represents. 0 for a missing message."""
 
-    def where(self, chosen: Mask | Numbers) -> "MessageRows":
+    def where(self, chosen: Mask | Numbers) -> MessageRows:
         """Return the rows selected by a boolean mask or an index array."""
         if chosen.dtype == np.bool_:
             chosen = np.flatnonzero(chosen)

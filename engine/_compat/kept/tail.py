@@ -36,7 +36,7 @@ class Tail:
         self._count = self._sum = self._squares = 0.0
 
     @classmethod
-    def of_distances(cls) -> "Tail":
+    def of_distances(cls) -> Tail:
         """A tail of numbers from 0 on, for a stream in which nothing was ever far away before.
 
         Its threshold rises from 0, so that its law first describes all distances and turns to the

@@ -4,7 +4,6 @@ Only a new finding, a new severity and the end of a finding are submitted. A cha
 """
 
 from collections.abc import Iterator, Sequence
-from typing import TypeVar
 
 from engine.agents.stopwatch import Now
 from engine.checks.model import FindingSeverity
@@ -32,8 +31,6 @@ RESUBMIT_MS = 15_000
 """A submission that has not taken effect by then is repeated."""
 MAX_WARNINGS = MAX_FINDINGS_PER_AGENT - 64
 """Warnings leave room for critical findings."""
-
-T = TypeVar("T")
 
 
 class FindingReporter:
@@ -115,5 +112,5 @@ def _severity(reported: dict[Digest, Finding], digest: Digest) -> int:
     return reported[digest].severity if digest in reported else 0
 
 
-def _batches(items: Sequence[T]) -> Iterator[tuple[T, ...]]:
+def _batches[T](items: Sequence[T]) -> Iterator[tuple[T, ...]]:
     return (tuple(items[at : at + MAX_ITEMS]) for at in range(0, len(items), MAX_ITEMS))

@@ -1,7 +1,7 @@
 """The one loop that turns hypotheses and remedies into a plan. No I/O."""
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from engine.agents.fixes.remedy import Readings, Screening
 from engine.consensus.cluster import action_catalogue
@@ -9,31 +9,28 @@ from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import Hypothesis, RemediationPlan, Repair, ServiceName
 
-View_contra = TypeVar("View_contra", bound=Readings, contravariant=True)
-View = TypeVar("View", bound=Readings)
 
-
-class Proposer(Protocol[View_contra]):
+class Proposer[View: Readings](Protocol):
     """The part of a ``Remedy`` that builds plans. Some remedies need less than a whole incident."""
 
-    def propose(self, hypothesis: Hypothesis, view: View_contra) -> Sequence[Repair]:
+    def propose(self, hypothesis: Hypothesis, view: View) -> Sequence[Repair]:
         """Return the actions that would fix the hypothesis's fault."""
         ...
 
-    def steps(self, action: Repair, view: View_contra) -> tuple[Repair, ...]:
+    def steps(self, action: Repair, view: View) -> tuple[Repair, ...]:
         """Return all actions of the plan that begins with ``action``."""
         ...
 
-    def explain(self, action: Repair, suspected: Hypothesis, view: View_contra) -> Hypothesis:
+    def explain(self, action: Repair, suspected: Hypothesis, view: View) -> Hypothesis:
         """Return the hypothesis that the plan states."""
         ...
 
-    def screen(self, plan: RemediationPlan, view: View_contra) -> Screening:
+    def screen(self, plan: RemediationPlan, view: View) -> Screening:
         """Decide whether ``plan`` may be proposed."""
         ...
 
 
-def first_plan(
+def first_plan[View: Readings](
     remedies: Sequence[Proposer[View]],
     hypotheses: Iterable[Hypothesis],
     view: View,

@@ -271,7 +271,8 @@ def _typical_magnitude(ordered: Floats, counted: NDArray[np.int64]) -> Floats:
     )
     usual = np.maximum(np.abs(low), np.abs(high))
     any_at_all = np.maximum(np.abs(ordered[0]), np.abs(_quantile(ordered, counted, 1.0)))
-    return np.nan_to_num(np.where(usual > 0.0, usual, any_at_all))
+    magnitude: Floats = np.where(usual > 0.0, usual, any_at_all)
+    return np.nan_to_num(magnitude)
 
 
 def _quantile(ordered: Floats, counted: NDArray[np.int64], share: float) -> Floats:

@@ -53,7 +53,7 @@ class AnalysisWindow(NamedTuple):
     """Time of the page, if there was one."""
 
     @property
-    def with_lead(self) -> "AnalysisWindow":
+    def with_lead(self) -> AnalysisWindow:
         """This time range, extended backwards to twice its length.
 
         The longer range includes the start of the fault even if the alert fired late.

@@ -219,7 +219,7 @@ class EvidenceLookup:
         found: dict[str, set[str]] = {}
         try:
             settings = settings_of(DataPaths(data_dir_of_ledger(self.ledger)))
-        except (Malformed, OSError):
+        except Malformed, OSError:
             return found  # Answer without groups; `doctor` reports the settings error.
         for name, bound in (settings.resources if settings is not None else {}).items():
             place = getattr(bound, "namespace", "") or getattr(bound, "project", "")

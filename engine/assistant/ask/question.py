@@ -377,7 +377,7 @@ def parse_question(
 class _WordReader:
     """Sorts the words of a question into names, concepts, incident keywords and unknown words."""
 
-    def __init__(self, names: "_NameMatcher", incident_words: Collection[str]) -> None:
+    def __init__(self, names: _NameMatcher, incident_words: Collection[str]) -> None:
         self._names = names
         self._incident_words = incident_words
         self.services: set[str] = set()

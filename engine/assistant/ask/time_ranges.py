@@ -237,7 +237,7 @@ def _parse_days(text: str, now: datetime) -> tuple[QuestionTimeRange, str]:
             try:
                 since, days, said = read(found, now)
                 until = since + timedelta(days=days)
-            except (ValueError, OverflowError):
+            except ValueError, OverflowError:
                 continue  # An invalid date, such as February 31.
             how = _relation_to(text, found)
             until_ms = 0 if not days or until > now else _ms(until)

@@ -63,5 +63,5 @@ def result_cache_path(ledger: Path) -> Path:
 def _read(path: Path) -> list[CachedToolResult]:
     try:
         return msgspec.json.decode(path.read_bytes(), type=list[CachedToolResult])
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return []

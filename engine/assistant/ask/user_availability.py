@@ -45,7 +45,7 @@ class UserAvailability(msgspec.Struct, frozen=True):
 
     def with_probes(
         self, incidents: Sequence[tuple[PastIncident, ProbeEvidence]]
-    ) -> "UserAvailability":
+    ) -> UserAvailability:
         """Return a copy of the availability data that includes the probe results of the given incidents.
 
         Those results are recorded in the ledger.
@@ -64,11 +64,11 @@ class UserAvailability(msgspec.Struct, frozen=True):
             _merged((*self.bad, *new)), _merged((*self.measured, *new, *covered))
         )
 
-    def with_outages(self, outages: Sequence[FailurePeriod]) -> "UserAvailability":
+    def with_outages(self, outages: Sequence[FailurePeriod]) -> UserAvailability:
         """Return a copy of the availability data that includes outages which access logs show."""
         return UserAvailability(_merged((*self.bad, *outages)), _merged((*self.measured, *outages)))
 
-    def within(self, since_ms: int, until_ms: int) -> "UserAvailability":
+    def within(self, since_ms: int, until_ms: int) -> UserAvailability:
         """Return a copy of the availability data limited to a time range. An end of 0 means no upper limit."""
         end_ms = until_ms or FOREVER_MS
 

@@ -4,7 +4,6 @@ from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -39,7 +38,6 @@ from engine.incidents.state_history import read_between
 from engine.llm.mcp.server import StructuredToolResult
 from engine.stream.past_incidents import PastIncident, PastIncidentFilter
 
-S = TypeVar("S", bound=msgspec.Struct)
 LIVE_MS = 15_000
 """The engine is considered stopped if it has stored no state snapshot for this long."""
 WIDTH = 160
@@ -197,7 +195,7 @@ def _sanitize_lines(lines: Sequence[str]) -> str:
     return "\n".join(plain(redact_export(line)) for line in lines)
 
 
-def _sanitize_struct(values: S) -> S:
+def _sanitize_struct[S: msgspec.Struct](values: S) -> S:
     """Return ``values`` with secrets and terminal control sequences removed from all strings."""
     clean: S = msgspec.convert(_sanitize_value(msgspec.to_builtins(values)), type(values))
     return clean

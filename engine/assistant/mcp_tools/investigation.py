@@ -3,7 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -35,8 +35,6 @@ DAY_MS = 86_400_000
 MAX_SIMILAR = 8
 _LEVELS = {"any": None, "warning": ("warning", "error", "critical"), "error": ("error", "critical")}
 
-_A = TypeVar("_A", bound=takes.Arguments)
-
 
 class ToolContext(NamedTuple):
     """What one call of an investigation tool may read."""
@@ -47,13 +45,13 @@ class ToolContext(NamedTuple):
     log_lines: bool
 
 
-class InvestigationTool(msgspec.Struct, Generic[_A], frozen=True):
+class InvestigationTool[A: takes.Arguments](msgspec.Struct, frozen=True):
     """One investigation tool. Its function raises ``QueryFailed`` with a reason for a model."""
 
     name: str
     description: str
-    takes: type[_A]
-    call: Callable[[ToolContext, _A], Awaitable[Diagnostics]]
+    takes: type[A]
+    call: Callable[[ToolContext, A], Awaitable[Diagnostics]]
     may_contain_logs: bool = False
 
 

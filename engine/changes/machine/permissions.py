@@ -29,7 +29,7 @@ class PathAccess(msgspec.Struct, frozen=True, array_like=True):
         """The owner, the group and the mode."""
         return self.uid, self.gid, self.mode
 
-    def with_permissions_of(self, other: "PathAccess") -> "PathAccess":
+    def with_permissions_of(self, other: PathAccess) -> PathAccess:
         """Return the state that this inode has once it gets the owner and mode of ``other``."""
         return PathAccess(*other.permissions, self.device, self.inode)
 

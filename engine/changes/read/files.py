@@ -210,5 +210,5 @@ def real_path(path: str | os.PathLike[str]) -> str:
     """
     try:
         return host_files.real_path(os.fspath(path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return os.fspath(path)

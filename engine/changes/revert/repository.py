@@ -123,7 +123,7 @@ class RevertClone:
             raise RevertError(f"git {argv[0]} failed: {reason[:300]}")
         return done.stdout
 
-    def _run(self, *argv: str) -> "subprocess.CompletedProcess[bytes]":
+    def _run(self, *argv: str) -> subprocess.CompletedProcess[bytes]:
         # In a git hook, these variables would point git at the user's own repository.
         local = {"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"}
         try:

@@ -79,7 +79,7 @@ class StoredTracker:
         if not (always or tracker.output.services):
             return
         # The fingerprints of a part can change while its version stays the same.
-        updated = tracker.output.versions.keys()
+        updated = set(tracker.output.versions)
         self._risks = {pair: it for pair, it in self._risks.items() if updated.isdisjoint(pair)}
         has_changes = bool(tracker.output.changes)
         try:

@@ -162,7 +162,7 @@ def decode_snapshot(raw: bytes) -> EvidenceSnapshot | None:
         return None
     try:
         return msgspec.json.decode(raw, type=EvidenceSnapshot)
-    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
+    except msgspec.DecodeError, RecursionError, UnicodeDecodeError:
         return None
 
 

@@ -33,7 +33,8 @@ class RotationPolicy(NamedTuple):
     def covers(self, log: str) -> bool:
         parts = log.split("/")
         return any(
-            it.count("/") == log.count("/") and all(map(fnmatchcase, parts, it.split("/")))
+            it.count("/") == log.count("/")
+            and all(map(fnmatchcase, parts, it.split("/"), strict=False))
             for it in self.patterns
         )
 

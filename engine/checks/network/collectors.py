@@ -12,7 +12,7 @@ from engine.checks.stored_value import StoredValue
 from engine.core.clock import Clock
 from engine.host.clock import HostClock
 from engine.topology.builder import MapMemory
-from engine.topology.proxy.model import Address  # noqa: TC001
+from engine.topology.proxy.model import Address
 
 INTERVAL_S, FAILING_INTERVAL_S, ALONE_INTERVAL_S = 3.0, 0.5, 10.0
 TIMEOUT_S = 1.5

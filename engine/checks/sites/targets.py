@@ -68,7 +68,7 @@ class PageTarget(NamedTuple):
             return " ".join((self.site.name, *map(str, self.upstreams)))
         return f"{self.site.name}{self.path}"
 
-    def after(self, hops: Sequence[str]) -> "PageTarget":
+    def after(self, hops: Sequence[str]) -> PageTarget:
         """Return this page with the route to which its redirects have led."""
         return self._replace(route=serving_route(self.site.routes, hops[-1])) if hops else self
 

@@ -96,7 +96,7 @@ def decode_body(body: bytes, charset: str | None) -> str:
         # Browsers read Latin-1 as Windows-1252. Punycode takes quadratic time.
         codec = {"iso8859-1": "cp1252", "punycode": "utf-8"}.get(codec, codec)
         return body.decode(codec, errors="replace")
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return body.decode(errors="replace")
 
 
@@ -104,7 +104,7 @@ def parse_json(body: str) -> object:
     """Return the JSON document in ``body``, or None if there is none."""
     try:
         return msgspec.json.decode(body)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return None
 
 

@@ -8,7 +8,7 @@ import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate
-from typing import Annotated, Protocol, TypeVar
+from typing import Annotated, Protocol
 
 import msgspec
 
@@ -25,19 +25,20 @@ MAX_BATCH_LINES, MAX_BATCH_BYTES = 1_000, 256 << 10
 """A batch of this size takes about 10 ms, and its result fits into a worker's reply."""
 _ONE_PER_LINE = msgspec.Meta(max_length=MAX_BATCH_LINES)
 
-Argument = TypeVar("Argument")
-Result = TypeVar("Result")
-
 
 class Runner(Protocol):
     """Calls one of this module's functions, in this process or in another."""
 
-    def __call__(self, function: Callable[[Argument], Result], argument: Argument, /) -> Result:
+    def __call__[Argument, Result](
+        self, function: Callable[[Argument], Result], argument: Argument, /
+    ) -> Result:
         """Return ``function(argument)``, or raise ``OSError`` if there is no result."""
         ...
 
 
-def run_here(function: Callable[[Argument], Result], argument: Argument) -> Result:
+def run_here[Argument, Result](
+    function: Callable[[Argument], Result], argument: Argument
+) -> Result:
     """Call ``function`` in this process."""
     return function(argument)
 
@@ -50,7 +51,7 @@ class Declaration(msgspec.Struct, frozen=True):
     only_site: str
 
     @classmethod
-    def of(cls, log: DeclaredLog) -> "Declaration":
+    def of(cls, log: DeclaredLog) -> Declaration:
         """Return the declaration of ``log``."""
         return cls([it.pattern for it in log.patterns], dict(log.sites), log.only_site)
 
@@ -150,6 +151,6 @@ def parse_journal_lines(lines: list[bytes]) -> Annotated[list[JournalMessage], _
 def _journal_message(line: bytes) -> JournalMessage:
     try:
         entry = _decode_entry(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return JournalMessage()
     return JournalMessage(entry.message.encode(), entry.unit, entry.user_unit)

@@ -65,7 +65,7 @@ class DeclaredLog(NamedTuple):
         return request
 
 
-def declared_logs(config: "ProxyConfig", paths: Mapping[str, str]) -> dict[str, DeclaredLog]:
+def declared_logs(config: ProxyConfig, paths: Mapping[str, str]) -> dict[str, DeclaredLog]:
     """Return what ``config`` states about each open file in ``paths``, under the file's key."""
     writers = dict[str, list[tuple[tuple[str, ...], str]]]()
     for host in config.hosts:
@@ -114,5 +114,4 @@ def _until(end: str, variable: str) -> str:
         return r'(?:[^"\\]++|\\.)*+'
     is_list = variable.startswith("upstream_") or variable.endswith("forwarded_for")
     separators = ", | : |" if is_list and not end.startswith((", ", " : ")) else ""
-    # Before Python 3.11.5, a possessive repeat with a lookahead gives wrong results.
     return f"(?>(?:{separators}(?!{re.escape(end)}).)*)"

@@ -177,7 +177,7 @@ def parse_json(line: str) -> Request | None:
             return None
     try:
         fields = _decode_object(text)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None
     if not isinstance(fields.get("request"), dict):
         return None if is_console else _flat_request(fields)

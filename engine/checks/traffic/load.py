@@ -66,7 +66,7 @@ class Tally(msgspec.Struct, gc=False):
     def bad(self) -> int:
         return self.waited + self.failed
 
-    def add(self, other: "Tally", sign: int = 1) -> None:
+    def add(self, other: Tally, sign: int = 1) -> None:
         """Add the requests of ``other``, or subtract them if ``sign`` is -1."""
         self.requests += sign * other.requests
         self.served += sign * other.served

@@ -47,7 +47,7 @@ class Request(msgspec.Struct, array_like=True, gc=False):
     layout: int = 0
     """The number of the line's declared format, or 0 for a detected one."""
 
-    def fill_from(self, other: "Request") -> None:
+    def fill_from(self, other: Request) -> None:
         """Take the missing fields from another reading of the same request."""
         if self.duration_ms == UNKNOWN_DURATION:
             self.duration_ms = other.duration_ms

@@ -23,7 +23,7 @@ def binding_of(resource: Mapping[str, str | int]) -> Binding | None:
     """Parse a ``[resources]`` entry of the settings, which says what runs a service. None if invalid."""
     try:
         return _parse_binding("service", resource)
-    except (Malformed, msgspec.ValidationError):
+    except Malformed, msgspec.ValidationError:
         return None
 
 

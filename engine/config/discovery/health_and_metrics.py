@@ -66,7 +66,7 @@ async def _with_page(
             url, page = await _fetch_with_slash(session, tried)
         except TimeoutError:
             break  # Do not add load to a slow service: it still processes abandoned requests.
-        except (aiohttp.ClientError, OSError, ValueError):
+        except aiohttp.ClientError, OSError, ValueError:
             continue
         if page.status not in (HTTPStatus.OK, HTTPStatus.NO_CONTENT):
             continue

@@ -31,6 +31,6 @@ async def _with_port(service: DiscoveredService) -> DiscoveredService:
         try:
             if await accepts_connections(address):
                 return msgspec.structs.replace(service, health=f"{TCP}{address}")
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             continue
     return service

@@ -71,7 +71,7 @@ class ScanResult(msgspec.Struct, frozen=True):
     system_map: SystemMap = SystemMap()
     sites: tuple[SiteHealth, ...] = ()
 
-    def renamed(self, names: Mapping[str, str]) -> "ScanResult":
+    def renamed(self, names: Mapping[str, str]) -> ScanResult:
         """Return this result with other names for some services, also in the calls and the probe."""
 
         def new(name: str) -> str:
@@ -224,7 +224,7 @@ async def _discover_endpoints(
     services: tuple[DiscoveredService, ...],
     known: Sequence[DiscoveredCall],
     addresses: Iterable[str],
-) -> tuple[tuple[DiscoveredService, ...], Mapping[str, "FrontPage"], Mapping[str, MonitoringTool]]:
+) -> tuple[tuple[DiscoveredService, ...], Mapping[str, FrontPage], Mapping[str, MonitoringTool]]:
     """Return the services with verified health endpoints, their front pages and any monitoring tools."""
     # Imported here because aiohttp takes a third of a second to load.
     from engine.config.discovery.http_endpoints import (

@@ -52,7 +52,7 @@ async def fetch(
     """Return the response to one request, or None if there is none."""
     try:
         return await fetch_or_raise(session, target, trust)
-    except (aiohttp.ClientError, OSError, ValueError):
+    except aiohttp.ClientError, OSError, ValueError:
         return None
 
 
@@ -148,7 +148,7 @@ async def is_local(url: str) -> bool:
     """Check whether the host of ``url`` resolves to this machine only."""
     try:
         found = await asyncio.to_thread(HOST.look_up, urlsplit(url).hostname or "")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return bool(found) and all(map(_is_own, found))
 
@@ -178,20 +178,20 @@ async def _served_names(address: str, port: int, name: str) -> tuple[str, ...] |
             _, writer = await HOST.open_stream(
                 ConnectionTest.TLS_HANDSHAKE, Endpoint(host=address, port=port), context, name
             )
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     der = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
     writer.transport.abort()
     try:
         return _names_in(x509.load_der_x509_certificate(der or b""))
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         return ()
 
 
 def _names_in(certificate: x509.Certificate) -> tuple[str, ...]:
     try:
         listed = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
+    except ValueError, x509.ExtensionNotFound, x509.DuplicateExtension:
         return ()
     return tuple(it.lower() for it in listed.get_values_for_type(x509.DNSName))
 
@@ -266,12 +266,12 @@ def _certificates_in(file: Path) -> list[x509.Certificate]:
     try:
         blocks = _PEM_CERTIFICATE.findall(host_files.read_regular(file, MAX_BYTES).data)
         return [x509.load_pem_x509_certificate(it) for it in blocks]
-    except (OSError, ValueError, x509.InvalidVersion):
+    except OSError, ValueError, x509.InvalidVersion:
         return []
 
 
 def _is_authority(certificate: x509.Certificate) -> bool:
     try:
         return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
-    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
+    except ValueError, x509.ExtensionNotFound, x509.DuplicateExtension:
         return False

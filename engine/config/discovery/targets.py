@@ -25,7 +25,7 @@ async def read_states(services: Sequence[DiscoveredService]) -> dict[str, Observ
     for it in services:
         try:
             bindings |= msgspec.convert(read_resources({it.name: it.resource}), dict[str, Binding])
-        except (Malformed, msgspec.ValidationError):
+        except Malformed, msgspec.ValidationError:
             continue  # Discovery found no way to manage this service.
     local = on_this_machine(bindings)
     states: dict[str, object] = {}

@@ -90,7 +90,7 @@ class NatsBus:
         self._trust: ssl.SSLContext | None = None
 
     @classmethod
-    async def connect(cls, credential: Path) -> "NatsBus":
+    async def connect(cls, credential: Path) -> NatsBus:
         """Connect to the bus with the given credential file, waiting until a server is available.
 
         Raises:
@@ -110,7 +110,7 @@ class NatsBus:
     @classmethod
     async def enter(
         cls, servers: Sequence[str], user: str, key: BusKey, certificate: str = ""
-    ) -> "NatsBus":
+    ) -> NatsBus:
         """Connect to one of the given NATS servers with a private key, failing over if that server goes down.
 
         Waits until a server accepts the key. Uses TLS if a PEM ``certificate`` is given.

@@ -14,8 +14,6 @@ __all__ = ["NatsClient"]
 CONNECT_TIMEOUT_S = 5.0
 """Timeout for the TCP, TLS and WebSocket handshakes with one server."""
 
-CANCEL_AGAIN_S = 0.05
-
 
 class NatsClient(Client):
     """A client that authenticates with our own key, and closes cleanly while the server restarts."""
@@ -48,7 +46,6 @@ class NatsClient(Client):
             # The library cancels its reconnect task, and with it a future that ``close`` then awaits too.
             if task.cancelling() > cancellations:
                 raise
-        await self._stop_reconnecting()
         self._close_socket()
 
     def _close_socket(self) -> None:
@@ -63,17 +60,6 @@ class NatsClient(Client):
             # The last write failed, so the library has not stopped its subscriptions yet.
             self._status = Client.DISCONNECTED
             await super().close()
-
-    async def _stop_reconnecting(self) -> None:
-        """Cancel the reconnect task until it ends.
-
-        The library cancels it once. Python 3.11's ``asyncio.wait_for`` drops a cancellation that arrives just
-        as a connection attempt finishes. The task then retries forever, and ``asyncio.run`` waits for it.
-        """
-        task = self._reconnection_task
-        while task is not None and not task.done() and task is not asyncio.current_task():
-            task.cancel()
-            await asyncio.wait({task}, timeout=CANCEL_AGAIN_S)
 
     async def abandon(self) -> None:
         """Close the connection and its transport after a ``connect`` call was cancelled."""

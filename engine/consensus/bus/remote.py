@@ -75,7 +75,7 @@ def read_remote_bus(paths: DataPaths) -> RemoteBusConfig:
     try:
         data = read_bounded_bytes(paths.bus / "far.json", MAX_BYTES, "restart the engine")
         return msgspec.json.decode(data, type=RemoteBusConfig)
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return RemoteBusConfig()
 
 

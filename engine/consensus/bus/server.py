@@ -186,7 +186,7 @@ def disable_remote_if_port_taken(paths: DataPaths) -> str:
 
 def _remote_users(
     far: RemoteBusConfig, agents: Sequence[str], proofs: dict[str, Mapping[str, object]]
-) -> dict[str, "BusPermissions"]:
+) -> dict[str, BusPermissions]:
     """Return the permissions of the bus users on other machines.
 
     Their authentication settings are added to the dict ``proofs``.

@@ -110,7 +110,7 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
             return WorkloadAmendments(self.added_workloads, rest.removed, rest.links)
         return WorkloadAmendments(self.added_workloads, rest)
 
-    def with_workloads(self, workloads: WorkloadAmendments) -> "Amendments":
+    def with_workloads(self, workloads: WorkloadAmendments) -> Amendments:
         """Return these amendments with another net result of the actuator's reports."""
         added, removed, links = workloads
         return msgspec.structs.replace(
@@ -119,7 +119,7 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
             removed_workloads=_RemovalsAndLinks(removed, links) if links else removed,
         )
 
-    def with_fleet(self, fleet: Manifest) -> "Amendments":
+    def with_fleet(self, fleet: Manifest) -> Amendments:
         """Return these amendments with a whole new manifest, which supersedes what was discovered."""
         return msgspec.structs.replace(self, fleet=fleet, joined=()).with_workloads(
             WorkloadAmendments()
@@ -200,7 +200,7 @@ class EffectivePolicy(NamedTuple):
         """Check whether ``operator`` has the given role or a higher one."""
         return _RANK[self.duties.get(operator, OperatorRole.GOVERN)] >= _RANK[duty]
 
-    def amended(self, amendments: Amendments) -> "EffectivePolicy":
+    def amended(self, amendments: Amendments) -> EffectivePolicy:
         """Return this initial policy with ``amendments`` applied."""
         return EffectivePolicy(
             amendments.catalogue or self.catalogue,

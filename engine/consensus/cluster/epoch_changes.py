@@ -464,6 +464,6 @@ class EpochChanges(PendingEpoch):
             return f"the limit of {MAX_CLIENTS} API clients is reached; revoke one first"
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 
-    def following(self, charter: Genesis) -> "EpochChanges":
+    def following(self, charter: Genesis) -> EpochChanges:
         """Return an empty set of changes for the next epoch. Keys that were used before stay unusable."""
         return EpochChanges(charter, self.verifier, self.period, self.used)

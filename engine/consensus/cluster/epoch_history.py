@@ -9,7 +9,7 @@ number but has gaps, and the two epochs around a gap have the same keys and poli
 
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from msgspec.structs import replace
 
@@ -44,8 +44,6 @@ RECENT_EPOCHS = 2 * VERIFIED_WORKLOAD_EPOCHS + 1
 """The newest epochs are never pruned: a certificate may be old, and its plan as much older again."""
 PRUNED_SINCE = (5, 2)
 """The snapshots of earlier formats, whose digests the agents sign, list every epoch."""
-_Workload = TypeVar("_Workload")
-_Item = TypeVar("_Item")
 
 
 class _ChainAndLinks(NamedTuple):
@@ -137,8 +135,8 @@ def may_skip_to(old: Genesis, new: Genesis) -> bool:
     )
 
 
-def append_and_prune(
-    history: list[_Item], item: _Item, config_of: Callable[[_Item], Genesis] | None = None
+def append_and_prune[Item](
+    history: list[Item], item: Item, config_of: Callable[[Item], Genesis] | None = None
 ) -> int | None:
     """Append an epoch to ``history``, and delete the one that is no longer recent if nothing needs it.
 
@@ -174,9 +172,9 @@ def keys_and_policy_in(history: Sequence[Genesis], epoch: int) -> Genesis | None
     return found if found.epoch == epoch else replace(found, epoch=epoch)
 
 
-def _difference(
-    old: Sequence[_Workload], new: Sequence[_Workload]
-) -> tuple[tuple[int, ...], tuple[_Workload, ...]]:
+def _difference[Workload](
+    old: Sequence[Workload], new: Sequence[Workload]
+) -> tuple[tuple[int, ...], tuple[Workload, ...]]:
     """Return the positions to drop from ``old``, and the entries to append, so that ``new`` results."""
     dropped, kept = list[int](), 0
     for position, it in enumerate(old):
@@ -187,9 +185,9 @@ def _difference(
     return tuple(dropped), tuple(new[kept:])
 
 
-def _changed(
-    old: tuple[_Workload, ...], dropped: Sequence[int], appended: tuple[_Workload, ...]
-) -> tuple[_Workload, ...]:
+def _changed[Workload](
+    old: tuple[Workload, ...], dropped: Sequence[int], appended: tuple[Workload, ...]
+) -> tuple[Workload, ...]:
     if gone := set(dropped):
         old = tuple(it for position, it in enumerate(old) if position not in gone)
     return old + appended

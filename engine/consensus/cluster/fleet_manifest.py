@@ -262,16 +262,16 @@ class Manifest(ManifestSection, frozen=True):
         return first_digest(self) if fold == 1 and _fits_first_format(self) else self.digest
 
     @property
-    def watched(self) -> "Manifest":
+    def watched(self) -> Manifest:
         """This manifest without its autonomy settings, which do not affect monitoring."""
         services = tuple(msgspec.structs.replace(spec, may={}) for spec in self.service)
         return msgspec.structs.replace(self, service=services, earns_trust=False)
 
-    def with_host_watch(self, watch: WatchedNamespace) -> "Manifest":
+    def with_host_watch(self, watch: WatchedNamespace) -> Manifest:
         """Return this manifest with another entry for the ``[discovery]`` settings."""
         return msgspec.structs.replace(self, watch=(*self.namespaces, watch))
 
-    def without(self, names: Collection[str]) -> "Manifest":
+    def without(self, names: Collection[str]) -> Manifest:
         """Return this manifest without the named services and their calls."""
         return msgspec.structs.replace(
             self,

@@ -4,7 +4,7 @@ These messages never enter the ledger. Readers ignore unknown fields, so a later
 """
 
 from collections.abc import Mapping
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import msgspec
 
@@ -77,9 +77,6 @@ class NodeAnnouncement(msgspec.Struct, frozen=True, tag="node-announcement"):
     announcement: Announcement
 
 
-Status = TypeVar("Status", FreezeStatus, NodeInfo, NodeAnnouncement)
-
-
 def actuator_keys(constitution: Genesis) -> Mapping[AuthorId, bytes]:
     """Return the key of each process that can act: the engine's actuator and each node's."""
     posts = amendments_of(constitution).posts
@@ -98,7 +95,7 @@ def sign_status(status: FreezeStatus | NodeInfo | NodeAnnouncement, signer: Sign
     return encode(Signed(payload, signer.sign(Domain.NODE_STATUS, payload)))
 
 
-def read_status(
+def read_status[Status: (FreezeStatus, NodeInfo, NodeAnnouncement)](
     raw: bytes, kind: type[Status], constitution: Genesis, verifier: Verifier
 ) -> Status:
     """Decode a node's signed status message and verify its signature.

@@ -145,7 +145,7 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return encode(self)
 
     @property
-    def ordered(self) -> "Rules":
+    def ordered(self) -> Rules:
         """The part of the policy that may be stored in the log: everything except the escalation settings."""
         return msgspec.structs.replace(self, handover=EscalationConfig())
 

@@ -63,7 +63,7 @@ class WorkloadAmendments(NamedTuple):
     removed: tuple[RemovedWorkload, ...] = ()
     links: tuple[WorkloadLink, ...] = ()
 
-    def after(self, report: WorkloadsChanged) -> "WorkloadAmendments":
+    def after(self, report: WorkloadsChanged) -> WorkloadAmendments:
         """Return the net result with one more report. A workload that returns gets its old entry back."""
         added = {RemovedWorkload(it.service, it.bound): it for it in self.added}
         removed = dict.fromkeys(self.removed)

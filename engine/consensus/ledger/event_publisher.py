@@ -207,5 +207,5 @@ def _read_cursor(cursor: Path) -> int:
     """Return the sequence number in the cursor file, or 0 if the file is missing or corrupt."""
     try:
         return max(0, int(cursor.read_text()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0

@@ -8,7 +8,7 @@ import base64
 import json
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -20,8 +20,6 @@ from engine.core.codec import Malformed, decode, encode
 from engine.core.io.files import replace_file
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import LedgerEntry
-
-T = TypeVar("T")
 
 MAX_LINE = 2 << 20
 """Maximum line length. An entry has at most a megabyte, and base64 adds a third."""
@@ -224,7 +222,7 @@ def _fields(line: str, where: str) -> dict[str, str | int]:
         raise Malformed(f"{where}: {error}") from None
 
 
-def _decoded(fields: dict[str, str | int], name: str, kind: type[T], where: str) -> T:
+def _decoded[T](fields: dict[str, str | int], name: str, kind: type[T], where: str) -> T:
     try:
         return decode(base64.b64decode(str(fields[name]), validate=True), kind)
     except KeyError:

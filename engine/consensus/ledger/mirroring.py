@@ -177,7 +177,7 @@ def head_in(item: Item | None) -> MirrorHead | None:
         return None
     try:
         return MirrorHead(int(item["number"]["N"]), bytes(item["chain"]["B"]))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         raise Malformed("the mirror's head item is damaged; use a new, empty table") from None
 
 

@@ -5,7 +5,6 @@ import sqlite3
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -22,8 +21,6 @@ from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import replace_file
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import Certificate, LedgerEntry
-
-T = TypeVar("T")
 
 _SQLITE = b"SQLite format 3\0"
 MAX_PROOF_BYTES = 4 << 20
@@ -107,7 +104,7 @@ def _errors_with_path(path: Path) -> Generator[None]:
         ) from None
 
 
-def _read_meta(database: sqlite3.Connection, name: str, kind: type[T]) -> T | None:
+def _read_meta[T](database: sqlite3.Connection, name: str, kind: type[T]) -> T | None:
     """Return the value ``name`` from the ledger's ``meta`` table, or None."""
     row = database.execute("SELECT value FROM meta WHERE name = ?", (name,)).fetchone()
     return None if row is None else decode(_blob(row[0]), kind)
@@ -133,7 +130,7 @@ def _read_proof(path: Path) -> Certificate | ByzantineEvidence:
     raise Malformed(f"{path}: the file is not a ledger, an export, a certificate or evidence")
 
 
-def _from_json(data: bytes, kind: type[T]) -> T:
+def _from_json[T](data: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(data, type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from statistics import median_low
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.genesis import Genesis
@@ -36,8 +36,6 @@ RECEIPT_NOTE = (
 BOOKKEEPING = (EntryTimes, ImpactMeasured, ProbeSummary, StateDigestReported)
 """An entry with only these operations gets no time reports, or reports would trigger reports forever."""
 _TAG = str(EntryTimes.__struct_config__.tag).encode()
-
-T = TypeVar("T")
 
 
 class Timestamp(NamedTuple):
@@ -101,7 +99,7 @@ def agreed_timestamp(times: Mapping[str, EntryTime], genesis: Genesis) -> Timest
     )
 
 
-def with_timestamps(
+def with_timestamps[T](
     stored: Iterable[tuple[LedgerEntry, int, T]], genesis: Genesis
 ) -> Iterator[tuple[LedgerEntry, Timestamp, T]]:
     """Yield consecutive ledger entries, each with the time that the agents agreed on for it.

@@ -52,7 +52,7 @@ def fetch_secret(reference: SecretReference) -> str:
     if value and reference.json_key:
         try:
             value = msgspec.json.decode(value, type=dict[str, object])[reference.json_key]
-        except (msgspec.DecodeError, KeyError):
+        except msgspec.DecodeError, KeyError:
             raise Malformed("the value is not a JSON object with that key") from None
     if type(value) not in (str, int) or not str(value).strip():
         raise Malformed("the value is empty or is not text")

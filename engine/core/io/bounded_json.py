@@ -8,7 +8,6 @@ senders need.
 import gc
 from collections.abc import Generator
 from contextlib import contextmanager
-from typing import TypeVar
 
 import msgspec
 
@@ -16,7 +15,6 @@ from engine.core.codec import Malformed
 
 __all__ = ["MAX_DEPTH", "JsonLimitExceeded", "check", "gc_paused", "read"]
 
-T = TypeVar("T")
 
 MAX_DEPTH = 64
 """Maximum nesting of arrays and objects. Real documents have about a dozen levels."""
@@ -78,7 +76,7 @@ def gc_paused() -> Generator[None]:
             gc.enable()
 
 
-def read(data: bytes | str, kind: type[T], most_values: int, most_depth: int = MAX_DEPTH) -> T:
+def read[T](data: bytes | str, kind: type[T], most_values: int, most_depth: int = MAX_DEPTH) -> T:
     """Decode JSON data as a value of the given type, with limits on size and nesting.
 
     Raises:

@@ -36,7 +36,7 @@ def read_end(path: Path | str, max_bytes: int) -> bytes:
         with os.fdopen(open_service_file(path), "rb") as file:
             file.seek(max(0, os.fstat(file.fileno()).st_size - max_bytes))
             return file.read(max_bytes) or b""
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return b""
 
 

@@ -10,7 +10,6 @@ from collections.abc import Callable, Generator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import quote
 
 import structlog
@@ -22,7 +21,6 @@ _CONTENT_CODES = {0, sqlite3.SQLITE_ERROR, sqlite3.SQLITE_CORRUPT, sqlite3.SQLIT
 """The result codes that are about a file's content. An error of Python's driver has the code 0."""
 _ROW_ERRORS = (ValueError, TypeError, LookupError, zlib.error)
 """What decoding a damaged row raises."""
-_Store = TypeVar("_Store")
 
 log = structlog.get_logger()
 
@@ -96,7 +94,9 @@ def is_damage(error: BaseException) -> bool:
     return isinstance(error, _ROW_ERRORS)
 
 
-def open_rebuildable(path: Path, open_store: Callable[[], _Store], *, check: bool = True) -> _Store:
+def open_rebuildable[Store](
+    path: Path, open_store: Callable[[], Store], *, check: bool = True
+) -> Store:
     """Return the result of ``open_store``, after moving the file at ``path`` aside if it is damaged.
 
     ``open_store`` must decode every row without which the store cannot work. Without ``check``, the

@@ -21,9 +21,11 @@ def _add_keys(value: object, plain: Any) -> object:  # noqa: ANN401 -- it has th
     if isinstance(value, msgspec.Struct) and isinstance(plain, dict):
         return _struct_fields(value, plain)
     if isinstance(value, dict):
-        return dict(zip(plain, map(_add_keys, value.values(), plain.values()), strict=True))
+        return dict(
+            zip(plain, map(_add_keys, value.values(), plain.values(), strict=False), strict=True)
+        )
     if isinstance(value, list | tuple):
-        return list(map(_add_keys, value, plain))
+        return list(map(_add_keys, value, plain, strict=False))
     return plain
 
 

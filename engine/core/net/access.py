@@ -114,7 +114,7 @@ def check(root: str, shown: str, now_ms: int) -> Grant | None:
     version, claims_text, mac_text = shown.split(".")
     try:
         claims, mac = _unb64(claims_text), _unb64(mac_text)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None
     if version != "v1" or not hmac.compare_digest(mac, _mac(root, claims)):
         return None
@@ -139,7 +139,7 @@ def presented_token(authorization: list[str], offered: list[str]) -> str | None:
         if name.startswith(BEARER):
             try:
                 shown.append(_unb64(name.removeprefix(BEARER)).decode("ascii"))
-            except (binascii.Error, ValueError):
+            except binascii.Error, ValueError:
                 return None
     return shown[0] if len(shown) == 1 and len(authorization) <= 1 else None
 

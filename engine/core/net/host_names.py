@@ -56,7 +56,7 @@ def outside_network(address: str) -> bytes:
     try:
         a, b, c, d = address.split(".")
         octets = (_OCTETS[a], _OCTETS[b], _OCTETS[c], _OCTETS[d])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return _parse_outside_network(address)
     return b"" if octets[:2] in _INSIDE_PREFIXES or not any(octets) else bytes(octets)
 

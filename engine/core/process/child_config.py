@@ -4,14 +4,11 @@ import os
 from collections.abc import Generator, Iterable
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
-
-ConfigT = TypeVar("ConfigT", bound=msgspec.Struct)
 
 
 def write_child_config(path: Path, orders: msgspec.Struct) -> None:
@@ -20,7 +17,7 @@ def write_child_config(path: Path, orders: msgspec.Struct) -> None:
     replace_file(path, msgspec.json.encode(orders), mode=PRIVATE)
 
 
-def read_child_config(path: Path, kind: type[ConfigT]) -> ConfigT:
+def read_child_config[ConfigT: msgspec.Struct](path: Path, kind: type[ConfigT]) -> ConfigT:
     """Read a child's configuration.
 
     Raises:

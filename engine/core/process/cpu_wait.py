@@ -10,5 +10,5 @@ def waited_ms() -> float:
     """Return the total time that this process has waited for a CPU, or 0 if it is unavailable."""
     try:
         return int(SCHEDSTAT_PATH.read_text().split()[1]) / 1_000_000
-    except (OSError, IndexError, ValueError):
+    except OSError, IndexError, ValueError:
         return 0.0

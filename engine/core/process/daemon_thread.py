@@ -12,13 +12,10 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import copy_context
-from typing import Any, TypeVar
 
 __all__ = ["run_in_daemon_thread", "start_thread_pool"]
 
 POOL_THREADS = min(4 + (os.cpu_count() or 1), 12)
-
-Answer = TypeVar("Answer")
 
 
 def start_thread_pool() -> None:
@@ -37,7 +34,9 @@ def start_thread_pool() -> None:
             return
 
 
-async def run_in_daemon_thread(work: Callable[..., Answer], *of: Any, **asked: Any) -> Answer:  # noqa: ANN401 - any call
+async def run_in_daemon_thread[**Arguments, Answer](
+    work: Callable[Arguments, Answer], *of: Arguments.args, **asked: Arguments.kwargs
+) -> Answer:
     """Run ``work`` in a daemon thread, or in the pool if no thread can start, and return its result."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[Answer] = loop.create_future()

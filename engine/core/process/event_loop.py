@@ -10,9 +10,7 @@ import os
 import select
 import selectors
 from collections.abc import Coroutine
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 MAX_SOCKETS_PER_ITERATION = 8
 """A socket takes about 30 us, or 1 ms with a malicious client. This limit bounds the delay of timers."""
@@ -47,7 +45,7 @@ class BoundedEpollSelector(selectors.EpollSelector):
         super().close()
 
 
-def run(main: Coroutine[Any, Any, T]) -> T:
+def run[T](main: Coroutine[Any, Any, T]) -> T:
     """Run ``main`` like ``asyncio.run``, but with a limit on the sockets served per iteration."""
     with asyncio.Runner(loop_factory=_loop) as runner:
         return runner.run(main)

@@ -63,7 +63,7 @@ def read_exits(folder: Path, process: str) -> ExitRecord:
     try:
         content = read_regular_file(_file(folder, process), MAX_BYTES)
         return msgspec.json.decode(content, type=ExitRecord)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ExitRecord()
 
 

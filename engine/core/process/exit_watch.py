@@ -4,6 +4,8 @@ import asyncio
 import os
 from collections.abc import Callable, Collection
 
+from engine.core.process.descriptors import pidfd_open
+
 MAX_WATCHED = 256
 """Limit for all watches together, because each watched process takes a file descriptor."""
 _open: set[int] = set()
@@ -24,7 +26,7 @@ class ExitWatch:
             if pid <= 1 or len(_open) >= MAX_WATCHED:
                 continue
             try:
-                self._descriptors[pid] = os.pidfd_open(pid)
+                self._descriptors[pid] = pidfd_open(pid)
             except OSError:  # It has exited, or the kernel is older than 5.3.
                 continue
             _open.add(self._descriptors[pid])

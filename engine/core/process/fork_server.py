@@ -25,6 +25,7 @@ from pathlib import Path
 import msgspec
 from setproctitle import setproctitle
 
+from engine.core.process.descriptors import pidfd_open
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.release import CODE_ROOT as CODE_ROOT
 
@@ -257,7 +258,7 @@ def _serve(owner: socket.socket, admit: Admission) -> ChildCommand:
                 return enter()
             _close_all(given)
             _send_status(tells, pid)
-            pidfd = os.pidfd_open(pid)
+            pidfd = pidfd_open(pid)
             children[pidfd] = pid, tells
             selector.register(pidfd, selectors.EVENT_READ)
 

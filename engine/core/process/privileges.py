@@ -8,7 +8,6 @@ from pathlib import Path
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
 _PR_SET_NO_NEW_PRIVS = 38
-_CLONE_NEWNS = 0x20000
 _MS_BIND, _MS_REC, _MS_SLAVE = 0x1000, 0x4000, 0x80000
 
 
@@ -40,7 +39,7 @@ def expose_directories(directories: Iterable[Path]) -> None:
     hidden = {it: parent for it in sorted(set(directories)) if (parent := closed_parent(it))}
     if not hidden:
         return
-    _check(_LIBC.unshare(_CLONE_NEWNS), "unshare")
+    os.unshare(os.CLONE_NEWNS)
     _mount("none", Path("/"), _MS_REC | _MS_SLAVE)
     opened = {it: os.open(it, os.O_PATH) for it in hidden if it.exists()}
     for parent in set(hidden.values()):

@@ -54,7 +54,7 @@ def next_delay_ms(failures: int) -> int:
 class DetachedProcess:
     """A child that can outlive this process. asyncio would kill one of its own at exit."""
 
-    def __init__(self, child: "Child", output: BinaryIO) -> None:
+    def __init__(self, child: Child, output: BinaryIO) -> None:
         self._process = subprocess.Popen(
             child.argv,
             stdin=subprocess.PIPE,
@@ -268,6 +268,6 @@ def read_states(path: Path) -> dict[str, ProcessState]:
     """Read the process states from ``path``, by name. Return an empty dict if the file is unreadable."""
     try:
         states = msgspec.json.decode(read_file(path), type=list[ProcessState])
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return {}
     return {state.name: state for state in states}

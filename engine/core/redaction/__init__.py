@@ -81,7 +81,7 @@ def printable(text: str) -> str:
 def _output(text: str) -> str:
     try:
         is_json = text[0] in "[{" and bool(json.loads(text))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         is_json = False
     return _JSON_STRING.sub(_json_string, text) if is_json else apply_rules(text, Level.OUTPUT)
 

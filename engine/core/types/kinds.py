@@ -63,7 +63,7 @@ class Policy(StrEnum):
     ASK = "ask"
     AUTO = "auto"
 
-    def stricter(self, other: "Policy") -> "Policy":
+    def stricter(self, other: Policy) -> Policy:
         """Return whichever of the two policies gives the swarm less autonomy."""
         return min(self, other, key=list(Policy).index)
 

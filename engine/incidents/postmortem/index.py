@@ -348,7 +348,7 @@ def _open(ledger: Path, folder: Path) -> sqlite3.Connection:
         database = open_or_recreate_database(path, _SCHEMA)
         path.touch()
         _forget_oldest(folder)
-    except (OSError, sqlite3.Error):
+    except OSError, sqlite3.Error:
         database = sqlite3.connect(":memory:", isolation_level=None)
         database.executescript(_SCHEMA)
     return database

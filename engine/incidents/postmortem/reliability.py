@@ -81,7 +81,7 @@ def reliability(
     total = figures(starts[0], now_ms + 1)
     return IncidentHistory(
         incidents=tuple(replace(it, what_changed=None) for it in listed[:MAX_LISTED]),
-        days=tuple(map(figures, starts, [*starts[1:], now_ms + 1])),
+        days=tuple(map(figures, starts, [*starts[1:], now_ms + 1], strict=False)),
         mttr_ms=total.mttr_ms,
         availability=total.availability,
         method=_BY_PROBE if is_probed else _BY_INCIDENTS,

@@ -4,7 +4,6 @@ import asyncio
 import secrets
 import time
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -44,7 +43,6 @@ LOOP_CLIENT = "investigator"
 """The name of the API client with whose key the built-in investigation loop proposes."""
 POLL_INTERVAL_S = 0.25
 _NOT_IN_LEDGER = "the engine has the proposal, but it is not in the ledger yet"
-_Reply = TypeVar("_Reply")
 
 
 class ProposalRefusedError(Exception):
@@ -115,9 +113,9 @@ class _Connection:
         self._cluster = read_genesis(paths.genesis).cluster
         self._clock = SystemClock()
 
-    async def ask(
-        self, body: PlanQuery | SignedProposal | ResultQuery, kind: type[_Reply]
-    ) -> _Reply:
+    async def ask[Reply](
+        self, body: PlanQuery | SignedProposal | ResultQuery, kind: type[Reply]
+    ) -> Reply:
         """Send ``body`` and return the engine's reply as a value of the type ``kind``."""
         signer = self._signer
         payload = encode(
@@ -126,7 +124,7 @@ class _Connection:
         signed = encode(Signed(payload, signer.sign(Domain.WISH, payload)))
         try:
             reply = parse_reply(await send_freeze_command(self._socket, signed))
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             raise ProposalRefusedError("the engine does not respond; check that it runs") from None
         if reply.refused:
             raise ProposalRefusedError(refusal_reason(reply.words))

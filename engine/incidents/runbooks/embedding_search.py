@@ -35,7 +35,7 @@ MIN_SIMILARITY_IF_UNRELATED = 0.3
 class TextEmbedder(Protocol):
     """A text embedding model."""
 
-    def vector(self, text: str) -> "NDArray[np.float32]":
+    def vector(self, text: str) -> NDArray[np.float32]:
         """Return the embedding of ``text`` as a unit vector."""
         ...
 

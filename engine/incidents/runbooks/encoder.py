@@ -45,7 +45,7 @@ class OnnxEmbedder:
         os.environ["ORT_DISABLE_TELEMETRY"] = "1"
         try:
             import onnxruntime
-            from tokenizers import Tokenizer
+            from tokenizers import Tokenizer, Truncation
         except ImportError:
             raise Malformed(
                 f"the optional extra 'meaning' is not installed; run {COMMAND} doctor for "
@@ -59,9 +59,10 @@ class OnnxEmbedder:
         options.intra_op_num_threads = options.inter_op_num_threads = 1
         options.log_severity_level = 4
         try:
-            self._words: Any = Tokenizer.from_file(str(folder / TOKENIZER_FILE))
-            self._words.no_padding()
-            self._words.enable_truncation(MAX_TOKENS)
+            tokenizer = Tokenizer.from_file(str(folder / TOKENIZER_FILE))
+            tokenizer.padding = None
+            tokenizer.truncation = Truncation(max_length=MAX_TOKENS)
+            self._words = tokenizer.compile()
             self._model: Any = onnxruntime.InferenceSession(
                 str(folder / weights), options, providers=["CPUExecutionProvider"]
             )
@@ -71,7 +72,7 @@ class OnnxEmbedder:
             why = str(error).partition("\n")[0][:200]
             raise Malformed(f"not a text embedding model: {why}") from None
 
-    def vector(self, text: str) -> "NDArray[np.float32]":
+    def vector(self, text: str) -> NDArray[np.float32]:
         """Return the embedding of ``text`` as a unit vector, so a dot product gives the similarity."""
         ids = np.array([self._words.encode(text[:MAX_CHARACTERS]).ids], np.int64)
         given = {
@@ -144,7 +145,7 @@ def _check_hub_has_file(name: str, file: str) -> str:
     hub: str = constants.ENDPOINT.partition("://")[2]
     try:
         get_hf_file_metadata(hf_hub_url(name, file), timeout=HUB_TIMEOUT_S)
-    except (errors.RepositoryNotFoundError, errors.EntryNotFoundError):
+    except errors.RepositoryNotFoundError, errors.EntryNotFoundError:
         raise Malformed(f"{hub} has no such model with a {file}") from None
     except Exception:  # Includes HTTP library errors, which vary by version.
         why = (

@@ -168,7 +168,7 @@ def open_runbook_search(
         shelf = SearchIndex(path)
         path.touch()
         _evict_oldest(folder)
-    except (OSError, sqlite3.Error):
+    except OSError, sqlite3.Error:
         shelf = SearchIndex()
     return RunbookSearch(shelf, services)
 

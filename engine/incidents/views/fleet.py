@@ -24,7 +24,7 @@ from engine.symptoms.probe_evidence import user_probe_anomalies
 from engine.symptoms.recovery import ALARM_PERMILLE
 from engine.symptoms.site_outages import passes_on_probe_failure
 from engine.symptoms.suppression import is_stopped, suppressed_until_ms
-from engine.telemetry.request_counts import RequestStep  # noqa: TC001
+from engine.telemetry.request_counts import RequestStep
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries
 from engine.telemetry.sliding_window import UNKNOWN_CALLER, SlidingWindow

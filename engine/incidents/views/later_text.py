@@ -383,5 +383,5 @@ def format_utc_time(at_ms: int) -> str:
     """Format Unix milliseconds as a UTC time of day, as in ``14:13:22``."""
     try:
         return f"{datetime.fromtimestamp(at_ms / 1000, UTC):%H:%M:%S}"
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return "an invalid time"

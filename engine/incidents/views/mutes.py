@@ -31,7 +31,7 @@ class MuteView:
         window: SlidingWindow,
         now_ms: int,
         probe_host: str = "",
-        before: "MuteView | None" = None,
+        before: MuteView | None = None,
     ) -> None:
         self._machine = machine
         self._window = window

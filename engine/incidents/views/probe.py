@@ -44,7 +44,7 @@ class ProbeHistory:
         """Add one line of the probe's log. A damaged line is counted and skipped."""
         try:
             second = _decoder.decode(line)
-        except (msgspec.DecodeError, RecursionError, UnicodeError):
+        except msgspec.DecodeError, RecursionError, UnicodeError:
             self.malformed += 1
             return
         if self.is_silent(second.unix_ms):

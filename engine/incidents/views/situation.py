@@ -203,7 +203,7 @@ def _with_notes(problem: OpenProblem, timelines: IncidentTimelines | None) -> Op
         return problem
     texts = [it.text for it in notes_in(entries)]
     labels = ("Note", "Earlier note", "Older note")
-    fields = map(NotificationField, labels, reversed(texts))
+    fields = map(NotificationField, labels, reversed(texts), strict=False)
     return replace(
         problem,
         facts=(*fields, *problem.facts),

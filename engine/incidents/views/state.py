@@ -5,7 +5,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport  # noqa: TC001
+from engine.checks.model import CheckReport
 from engine.consensus.epochs import Epochs
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
@@ -35,7 +35,7 @@ from engine.incidents.views.swarm import AgentProcessInfo, ReceivedVitals, agent
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.engine_status import EscalationAlarm
 from engine.remediation.resources.bindings import Binding
-from engine.stream.findings import FindingsByIncident  # noqa: TC001
+from engine.stream.findings import FindingsByIncident
 from engine.stream.state import (
     Health,
     IncidentRow,

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -42,7 +41,6 @@ _HEALTH = {
     Availability.UNKNOWN: Health.UNKNOWN,
 }
 _STALE = "the check results are stale"
-_Row = TypeVar("_Row", SiteRow, ExternalRow)
 
 
 class MapView:
@@ -198,9 +196,9 @@ def _incidents_by_site(state: ScreenState, findings: FindingsByIncident) -> dict
     return {site: it.key for it in rows for site in failing_sites(findings.get(it.key, ()))}
 
 
-def _worst_by_name(rows: Iterable[_Row]) -> dict[str, _Row]:
+def _worst_by_name[Row: (SiteRow, ExternalRow)](rows: Iterable[Row]) -> dict[str, Row]:
     """Keep the least healthy row of each name, because several machines can report the same one."""
-    found: dict[str, _Row] = {}
+    found: dict[str, Row] = {}
     for row in sorted(rows, key=lambda it: list(STATE_WORDS).index(it.health)):
         found.setdefault(row.name, row)
     return dict(islice(found.items(), MAX_ROWS))

@@ -58,7 +58,7 @@ from engine.stream.state import UNVERIFIED_STATUS, LedgerRow, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
 from engine.summary.names import labelled_operation
 from engine.summary.outage_times import follow_site_outages, has_failing_visits, shifted
-from engine.summary.traffic_impact import Periods  # noqa: TC001
+from engine.summary.traffic_impact import Periods
 
 MAX_ENTRIES = 200
 MAX_BATCHES = 50

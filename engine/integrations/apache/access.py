@@ -20,7 +20,7 @@ class ApacheAccess:
     """The sections of one server or virtual host that have access rules."""
 
     def __init__(
-        self, block: Directive, path_of: _PathOf, outer: "ApacheAccess | None" = None
+        self, block: Directive, path_of: _PathOf, outer: ApacheAccess | None = None
     ) -> None:
         """Add the rules of ``block`` to ``outer``. ``path_of`` converts a regular expression to a path."""
         self.directories: list[Guard] = [*outer.directories] if outer else []

@@ -4,13 +4,11 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from engine.core.limitation import Limitation
 from engine.integrations.aws.model import Key
 from engine.integrations.aws.operations import Json, Region, iam_action
-
-T = TypeVar("T")
 
 OVER_BUDGET, TOO_LONG, UNEXPECTED = "OverBudget", "ListTooLong", "UnexpectedResponse"
 _MISSING = re.compile(r"NotFound|NoSuchEntity|NonExistent|DoesNotExist")
@@ -121,7 +119,7 @@ class Reader:
     turn_s: Callable[[str], float] = field(default=lambda _: 0.0)
     """Returns how old a response of an operation may be while its resource is healthy."""
 
-    def about(self, *keys: Key) -> "Reader":
+    def about(self, *keys: Key) -> Reader:
         """Return a reader whose calls concern these resources."""
         return replace(self, subjects=keys)
 
@@ -150,7 +148,7 @@ class Reader:
         return list((self.optional(operation, **parameters) or {}).get(name) or ())
 
 
-def batches(items: Sequence[T], size: int) -> Iterator[list[T]]:
+def batches[T](items: Sequence[T], size: int) -> Iterator[list[T]]:
     """Yield ``items`` in lists of at most ``size``."""
     return (list(items[at : at + size]) for at in range(0, len(items), size))
 

@@ -61,7 +61,7 @@ class _Match(NamedTuple):
     listed: tuple[str, ...] = ()
     """The matchers that name the addresses."""
 
-    def narrow(self, matcher: Directive) -> "_Match":
+    def narrow(self, matcher: Directive) -> _Match:
         own = [
             _path(self.stripped + it)
             for it in matcher.words("path")[:MAX_LOCATIONS]

@@ -81,5 +81,5 @@ def due_times(schedule: str, zone: tzinfo, now_ms: int, count: int) -> list[int]
     try:
         times = CronSim(_MACROS.get(schedule, schedule), start, reverse=count < 0)
         return sorted(round(it.timestamp() * 1_000) for it in islice(times, abs(count)))
-    except (CronSimError, ValueError):
+    except CronSimError, ValueError:
         return []

@@ -19,6 +19,7 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
+from engine.core.process.reaping import reap
 from engine.host.effects import ConnectionTest
 from engine.host.identity import own_variable
 from engine.host.local import HOST, Endpoint
@@ -95,7 +96,7 @@ async def request(
         writer.write(_encode_request(target, body))
         try:
             status = int((await reader.readuntil(b"\r\n\r\n"))[9:12])
-        except (asyncio.IncompleteReadError, asyncio.LimitOverrunError, ValueError):
+        except asyncio.IncompleteReadError, asyncio.LimitOverrunError, ValueError:
             raise OSError("Docker closed the connection") from None
         yield status, reader
 
@@ -216,4 +217,4 @@ async def _dial() -> AsyncGenerator[tuple[asyncio.StreamReader, asyncio.StreamWr
         process.stdin.close()
         with suppress(ProcessLookupError):
             process.kill()
-        await process.wait()
+        await reap(process)

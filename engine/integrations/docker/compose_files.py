@@ -93,7 +93,7 @@ def _services(path: str, text: str) -> Mapping[str, Mapping[str, _Entry]]:
 
     try:
         root = yaml.compose(text, yaml.BaseLoader)
-    except (yaml.YAMLError, RecursionError):
+    except yaml.YAMLError, RecursionError:
         return {}
     sections = (it for key, it in _members(root) if key.value == "services")
     return {
@@ -105,7 +105,7 @@ def _services(path: str, text: str) -> Mapping[str, Mapping[str, _Entry]]:
     }
 
 
-def _settings(service: "Node") -> Iterator[tuple[str, str, "Node"]]:
+def _settings(service: Node) -> Iterator[tuple[str, str, Node]]:
     """Yield each key of a service and each entry below it, with its text and its node."""
     for key, value in _members(service):
         yield key.value, _text(value), key
@@ -123,7 +123,7 @@ def _settings(service: "Node") -> Iterator[tuple[str, str, "Node"]]:
                 yield f"{key.value}/{(text, *paths)[-1].rstrip('/')}", text, item
 
 
-def _members(node: "Node | None") -> list[tuple["Node", "Node"]]:
+def _members(node: Node | None) -> list[tuple[Node, Node]]:
     """Return the keys and values of a mapping, including those that ``<<`` merges into it."""
     found: dict[str, tuple[Node, Node]] = {}
     pending = [node]
@@ -138,9 +138,9 @@ def _members(node: "Node | None") -> list[tuple["Node", "Node"]]:
     return list(found.values())
 
 
-def _items(node: "Node") -> list["Node"]:
+def _items(node: Node) -> list[Node]:
     return list(node.value[:MAX_ENTRIES]) if getattr(node, "id", "") == "sequence" else []
 
 
-def _text(node: "Node") -> str:
+def _text(node: Node) -> str:
     return node.value if isinstance(node.value, str) else ""

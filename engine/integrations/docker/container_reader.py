@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote, urlencode
 
 import msgspec
@@ -48,8 +48,6 @@ REMOVED_KEPT_S = 3_600
 """For this long after its last container, a project's services count as missing. Then it is retired."""
 _SOCKET_PROXY = re.compile(r"(?:tcp|http)://(?:[\w-]+|127\.0\.0\.1):\d+/?")
 _HASH = "com.docker.compose.config-hash"
-
-T = TypeVar("T")
 
 
 class _Listed(msgspec.Struct, rename="pascal"):
@@ -203,7 +201,7 @@ def _records(path: Path, *, is_fresh: bool) -> list[ContainerRecord] | str:
             return daemon.records(path, deadline, is_fresh=is_fresh)
     except OSError as error:
         return error.strerror or "Docker does not respond"
-    except (Malformed, ValueError):
+    except Malformed, ValueError:
         return "Docker's response is invalid"
 
 
@@ -219,7 +217,7 @@ def _at_endpoint(endpoint: str, resolve: Callable[[str], Path]) -> list[Containe
             path = Path(real_path(DOCKER_SOCKET))
         else:
             path = resolve(endpoint.removeprefix("unix://") or DOCKER_SOCKET)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return "the endpoint's path cannot be resolved"
     # The proxy's user chooses the path, and must not direct root to another kind of server.
     if path.name not in ("docker.sock", "podman.sock"):
@@ -234,7 +232,7 @@ def _at_endpoint(endpoint: str, resolve: Callable[[str], Path]) -> list[Containe
     return found
 
 
-def ask_docker(path: Path, target: str, kind: type[T], deadline: float) -> T:
+def ask_docker[T](path: Path, target: str, kind: type[T], deadline: float) -> T:
     """Send a GET request to the socket at ``path``, which must not be a link, and decode the response."""
     body = client.get_pinned(path, target, MAX_RESPONSE_BYTES, containers.TIMEOUT_S, deadline)
     return bounded_json.read(body, kind, MAX_VALUES)

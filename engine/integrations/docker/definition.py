@@ -36,7 +36,7 @@ async def _read(binding: Docker | Compose) -> Definition:
     files = str(labels.get(f"{COMPOSE}project.config_files", "")).split(",")
     try:
         return Definition(files=await run_in_daemon_thread(_defining, binding, files))
-    except (OSError, Malformed):
+    except OSError, Malformed:
         return Definition()
 
 

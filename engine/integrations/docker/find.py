@@ -84,7 +84,7 @@ async def docker_address() -> str:
     try:
         answer = await query_tool("docker", "context", "inspect")
         return str(parse_json_output(answer.text)[0]["Endpoints"]["docker"]["Host"])
-    except (ToolQueryError, ValueError, LookupError, TypeError):
+    except ToolQueryError, ValueError, LookupError, TypeError:
         return identity.own_variable("DOCKER_HOST") or DEFAULT_ADDRESS
 
 

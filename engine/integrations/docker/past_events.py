@@ -31,7 +31,7 @@ def parse_docker_events(text: str, names: ServiceNames) -> ContainerEventHistory
     for line in text.splitlines():
         try:
             event = msgspec.json.decode(line, type=_DockerEvent)
-        except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeEncodeError, RecursionError:
             continue
         times.append(event.time)
         attributes = event.actor.attributes

@@ -84,7 +84,7 @@ because the format fields differ between versions.
 """
 
 
-def source(_binding: Docker | Compose) -> tuple["ContainerReader", EventStream]:
+def source(_binding: Docker | Compose) -> tuple[ContainerReader, EventStream]:
     """Return the reader for all containers and the stream that watches for changes."""
     return ContainerReader(), ContainerEvents(WATCH)
 

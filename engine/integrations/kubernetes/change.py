@@ -172,7 +172,7 @@ async def _autoscalers(binding: Kubernetes) -> tuple[Autoscaler, ...] | None:
     argv = (*binding.kubectl, "get", "horizontalpodautoscalers", "--output=json")
     try:
         return autoscalers_in(await tools.tool_stdout(argv, REQUEST_TIMEOUT_S))
-    except (StateUnavailableError, msgspec.DecodeError):
+    except StateUnavailableError, msgspec.DecodeError:
         return None
 
 

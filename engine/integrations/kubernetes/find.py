@@ -87,7 +87,7 @@ async def kubernetes_context(name: str = "") -> KubeContext | None:
     try:
         answer = await query_tool("kubectl", *chosen, "config", "view", "--minify", "--output=json")
         found = parse_json_output(answer.text)
-    except (FileNotFoundError, ToolQueryError, ValueError):
+    except FileNotFoundError, ToolQueryError, ValueError:
         return None
     return inventory.context_of({**found, **({"current-context": name} if name else {})})
 

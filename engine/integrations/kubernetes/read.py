@@ -93,7 +93,7 @@ def watch(binding: Kubernetes) -> tuple[str, ...]:
     return (*binding.kubectl, "get", "pods", "--watch-only", "--output=name")
 
 
-def source(binding: Kubernetes) -> tuple["WorkloadReader", EventStream]:
+def source(binding: Kubernetes) -> tuple[WorkloadReader, EventStream]:
     """Return the reader for the binding's namespace, and the stream that schedules its polls."""
     reader = JobReader() if binding.is_job else WorkloadReader()
     return reader, NamespaceEvents(reader, binding)
@@ -102,7 +102,7 @@ def source(binding: Kubernetes) -> tuple["WorkloadReader", EventStream]:
 class NamespaceEvents(EventStream):
     """Provides a reader with the watched copy of its namespace, and triggers a poll on each change."""
 
-    def __init__(self, reader: "WorkloadReader", binding: Kubernetes) -> None:
+    def __init__(self, reader: WorkloadReader, binding: Kubernetes) -> None:
         super().__init__()
         self._reader = reader
         self._binding = binding
@@ -280,7 +280,7 @@ class WorkloadReader:
         return why
 
     async def _cached_context(
-        self, cache: "NamespaceCache", one: Kubernetes
+        self, cache: NamespaceCache, one: Kubernetes
     ) -> tuple[list[str], frozenset[str]]:
         """Return the other watched objects as JSON lists, and the kinds whose list is complete."""
         self._diagnosed = cache.changes, asyncio.get_running_loop().time()
@@ -437,7 +437,7 @@ def _diagnose_output(
     )
     try:
         return diagnose_namespace(things, services, now_ms, history), things.dropped
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         # An object has an unexpected structure. The state of the pods is still known.
         return {}, things.dropped + 1
 

@@ -4,7 +4,7 @@ StatefulSets and DaemonSets are treated like Deployments, with ControllerRevisio
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -43,7 +43,6 @@ __all__ = [
     "workloads_in",
 ]
 
-Owned = TypeVar("Owned", ReplicaSet, Pod)
 TERMINAL_PHASES = frozenset({"Failed", "Succeeded"})
 """Phases of pods that have stopped running and get replaced."""
 
@@ -165,7 +164,7 @@ def workloads_in(got: str) -> dict[tuple[str, str], Rollout]:
     return found
 
 
-def _by_owner(things: Iterable[Owned]) -> Mapping[str, Sequence[Owned]]:
+def _by_owner[Owned: (ReplicaSet, Pod)](things: Iterable[Owned]) -> Mapping[str, Sequence[Owned]]:
     """Group objects by the UID of their owner."""
     found: dict[str, list[Owned]] = {}
     for it in things:

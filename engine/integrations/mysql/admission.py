@@ -26,7 +26,7 @@ def _mariadb_row(text: str) -> Admission:
     try:
         row: dict[str, Any] = json.JSONDecoder().raw_decode(text)[0]
         plugins = [it.get("plugin") for it in (row, *row.get("auth_or", ()))]
-    except (ValueError, TypeError, AttributeError, RecursionError):
+    except ValueError, TypeError, AttributeError, RecursionError:
         return Admission.NOBODY
     if row.get("account_locked"):
         return Admission.NOBODY

@@ -61,7 +61,7 @@ class NginxAccess(NamedTuple):
         """Check whether a directive for logins or for a cache applies."""
         return self.switches.get(name, "off") != "off"
 
-    def enter(self, block: Directive) -> "NginxAccess":
+    def enter(self, block: Directive) -> NginxAccess:
         """Return the rules within ``block``, which inherits those that it does not replace."""
         limits = (it for it in block.blocks("limit_except") if "GET" not in it.arguments)
         own = [it for each in (block, *limits) for it in each.children if it.arguments]
@@ -107,14 +107,14 @@ class NginxAccess(NamedTuple):
 
     def _with(
         self, variable: str, value: str | None, source: str, keys: Iterable[str] = ()
-    ) -> "NginxAccess":
+    ) -> NginxAccess:
         name = variable.removeprefix("$")
         names = self.by_address
         if self._uses_address(source):
             names = {**names, name: self._compared(source).union(keys, names.get(name, ()))}
         return self._replace(values={**self.values, name: value}, by_address=names)
 
-    def after_table(self, table: Directive) -> "NginxAccess":
+    def after_table(self, table: Directive) -> NginxAccess:
         """Return the rules after a ``geo`` or ``map`` block."""
         source = "".join(table.arguments[:-1]) or "$remote_addr"
         key, default = self._value(source), table.value("default") or table.value("0.0.0.0/0")
@@ -130,11 +130,11 @@ class NginxAccess(NamedTuple):
         results = (it for each in entries for it in each.arguments)
         return self._with(table.arguments[-1], value, " ".join((source, *results)), keys)
 
-    def after_set(self, words: list[str]) -> "NginxAccess":
+    def after_set(self, words: list[str]) -> NginxAccess:
         """Return the rules after a ``set`` directive."""
         return self._with(words[0], self._value("".join(words[1:])), "".join(words[1:]))
 
-    def after_condition(self, block: Directive) -> "NginxAccess":
+    def after_condition(self, block: Directive) -> NginxAccess:
         """Return the rules after an ``if`` block."""
         text = " ".join(block.arguments).removeprefix("(").removesuffix(")").strip()
         holds, found = self._holds(text), self

@@ -45,7 +45,7 @@ class _Scope(NamedTuple):
     prefix: str = "/"
     """The innermost literal prefix of the block or of those around it."""
 
-    def enter(self, block: Directive) -> "_Scope":
+    def enter(self, block: Directive) -> _Scope:
         variables = dict(self.variables)
         for name, *value in block.values("set")[:MAX_LOCATIONS]:
             variables[name.removeprefix("$")] = _expand("".join(value), variables)

@@ -87,7 +87,7 @@ async def call_pm2(
         if results := msgspec.json.decode(body.removeprefix(b"j:"), type=_Reply).args:
             return bytes(results[0])
         problem = f"rejected the request {method}"
-    except (FileNotFoundError, ConnectionRefusedError):
+    except FileNotFoundError, ConnectionRefusedError:
         why = f"the PM2 daemon of {user} is not running"
         raise DaemonDownError(why, pm2_line(user, home, "resurrect")) from None
     except TimeoutError:
@@ -98,7 +98,7 @@ async def call_pm2(
             pm2_line(user, home, "list"),
             is_denied=isinstance(error, PermissionError),
         ) from None
-    except (EOFError, ValueError, RecursionError):
+    except EOFError, ValueError, RecursionError:
         problem = "sent an invalid response"
     raise StateUnavailableError(f"the PM2 daemon of {user} {problem}", pm2_line(user, home, "list"))
 

@@ -24,7 +24,7 @@ _listed_by_ns: dict[str, int] = {}
 """By binding, the daemon that last listed its application. A new fleet has new readers."""
 
 
-def source(_binding: Pm2) -> tuple["ApplicationReader", Sequence[str]]:
+def source(_binding: Pm2) -> tuple[ApplicationReader, Sequence[str]]:
     """Return the reader and an empty watch command, so the daemon is polled every second."""
     return ApplicationReader(), ()
 

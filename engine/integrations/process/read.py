@@ -21,7 +21,7 @@ SEARCH_INTERVAL_S = 30.0
 """How often further instances of a running service are looked for."""
 
 
-def source(_binding: UnmanagedProcess) -> tuple["ProcessReader", Sequence[str]]:
+def source(_binding: UnmanagedProcess) -> tuple[ProcessReader, Sequence[str]]:
     """Return the reader and an empty watch command, so the processes are polled every second."""
     return ProcessReader(), ()
 

@@ -48,7 +48,7 @@ class RedisInfo(msgspec.Struct, frozen=True):
     fields: Mapping[str, str]
 
     @classmethod
-    def parse(cls, text: str) -> "RedisInfo":
+    def parse(cls, text: str) -> RedisInfo:
         pairs = (it.partition(":") for it in text.splitlines())
         return cls({name: value for name, colon, value in pairs if colon})
 

@@ -78,7 +78,7 @@ async def look(socket: str) -> DiscoveryResult:
         )
     try:
         configured = await call_supervisord(Supervisord(socket, "all"), "getAllConfigInfo")
-    except (Fault, StateUnavailableError):
+    except Fault, StateUnavailableError:
         configured = []  # Old versions do not support this call.
     services = inventory.services(socket, programs, configured)
     idle = len(programs) - len(services)

@@ -29,7 +29,7 @@ NEW_PROCESS_S = 10
 LOG_TAIL_BYTES = 16_384
 
 
-def source(_binding: Supervisord) -> tuple["ProgramReader", Sequence[str]]:
+def source(_binding: Supervisord) -> tuple[ProgramReader, Sequence[str]]:
     """Return the reader of program states and an empty watch command, so it is polled every second."""
     return ProgramReader(), ()
 

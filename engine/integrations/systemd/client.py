@@ -132,7 +132,7 @@ class UnitEvents(EventStream):
         self._rest = data[at:]
         return is_change
 
-    def _changes(self, unit: str, signal: "_Signal") -> bool:
+    def _changes(self, unit: str, signal: _Signal) -> bool:
         """Check whether a signal is more than the result of a new status text.
 
         Servers such as PHP-FPM and Apache put their request counts into that text every few seconds.

@@ -51,7 +51,7 @@ MAX_CRASHES = 3
 SYSTEM_SOCKET = "/run/dbus/system_bus_socket"
 
 
-def source(_binding: Systemd) -> tuple["UnitReader", EventStream]:
+def source(_binding: Systemd) -> tuple[UnitReader, EventStream]:
     """Return the reader of unit states and the stream of their changes."""
     socket = f"{tools.runtime_directory()}/bus" if _binding.user else SYSTEM_SOCKET
     if _binding.owner:  # That user controls the socket's path, so root does not connect to it.

@@ -90,7 +90,7 @@ def parse(source: ConfigSource) -> ProxyConfig:
 def _add_labels(
     containers: Sequence[Container],
     static: Directive,
-    routing: "_Routing",
+    routing: _Routing,
     providers: Sequence[str],
 ) -> Iterator[LabelledRoute]:
     """Add the containers' labels to ``routing``, and yield the routes that they ask for."""

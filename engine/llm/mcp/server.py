@@ -1,7 +1,7 @@
 """MCP server logic that maps client messages to responses. Only the tools perform I/O."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -10,7 +10,6 @@ from engine.llm.mcp import messages, stateless
 from engine.llm.mcp.messages import JsonRpcMessage
 from engine.llm.toolbox import ToolResult, ToolSpec, json_schema
 
-A = TypeVar("A")
 VERSION = "1"
 """Default product version, used if the caller gives none."""
 NAME = {"name": "incident-commander", "title": "Incident Commander", "version": VERSION}
@@ -35,7 +34,7 @@ class StructuredToolResult(NamedTuple):
     values: msgspec.Struct
 
 
-class McpTool(msgspec.Struct, Generic[A], frozen=True):
+class McpTool[A](msgspec.Struct, frozen=True):
     """A tool that the MCP server offers."""
 
     name: str

@@ -9,6 +9,7 @@ from contextlib import suppress
 from engine.core.clock import Clock
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
+from engine.core.process.reaping import reap
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.json_payload import body_of
 from engine.notify.secrets import without_secrets
@@ -40,7 +41,7 @@ async def run_with_stdin(argv: Sequence[str], message: bytes, within_s: float) -
             # The command has its own process group, so this also kills its children.
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
-            await process.wait()
+        await reap(process)
     return f"{argv[0]} exited with status {process.returncode}" if process.returncode else ""
 
 

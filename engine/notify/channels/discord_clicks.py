@@ -127,7 +127,7 @@ class DiscordClicks(ChatResponseListener):
             if text:
                 self._take(NotificationResponse(name, message, person, "discord", text))
             await self._reply(it, RESPOND_SILENTLY)
-        except (LookupError, TypeError, AttributeError):
+        except LookupError, TypeError, AttributeError:
             log.info("answer_not_understood", way=self.name)
         except DeliveryError as error:
             log.warning("click_not_answered", way=self.name, why=str(error))

@@ -196,7 +196,7 @@ class SlackChannel:
             said = await self._post(letter.id, text)
         return said if letter.act is DeliveryAction.REPLY else place
 
-    def _has_left(self, place: dict[str, str], error: "_SlackApiError") -> bool:
+    def _has_left(self, place: dict[str, str], error: _SlackApiError) -> bool:
         """Check whether a Slack error concerns a channel that the settings no longer name.
 
         The app may have lost access to that channel.

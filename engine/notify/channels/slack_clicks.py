@@ -119,7 +119,7 @@ class SlackClicks(ChatResponseListener):
                 await self._slack.call(
                     "views.open", {"trigger_id": payload["trigger_id"], "view": view}
                 )
-        except (LookupError, TypeError, AttributeError):
+        except LookupError, TypeError, AttributeError:
             log.info("click_not_understood")
         except (DeliveryError, Malformed) as error:
             log.warning("no_form_for_a_note", why=str(error))

@@ -78,7 +78,7 @@ def parse_slack_question(payload: dict[str, Any]) -> SlackQuestion | None:
             str(event.get("thread_ts") or event["ts"]),
             is_shared and event.get("user_team", event.get("team")) != team,
         )
-    except (LookupError, TypeError, AttributeError):
+    except LookupError, TypeError, AttributeError:
         return None
 
 

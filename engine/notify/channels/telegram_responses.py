@@ -68,7 +68,7 @@ class TelegramResponseListener(ChatResponseListener):
                     await self._clicked(click)
                 elif said := update.get("message") or update.get("channel_post"):
                     await self._replied(said)
-            except (LookupError, TypeError, AttributeError):
+            except LookupError, TypeError, AttributeError:
                 log.info("answer_not_understood", way=self.name)
 
     async def _clicked(self, click: dict[str, Any]) -> None:

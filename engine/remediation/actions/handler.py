@@ -1,14 +1,11 @@
 """The interface of a handler, which carries out one kind of guarded action."""
 
 from abc import ABC, abstractmethod
-from typing import Generic, TypeVar
 
 from engine.platforms.action_context import ActionContext
 
-ActionT = TypeVar("ActionT")
 
-
-class ActionHandler(ABC, Generic[ActionT]):
+class ActionHandler[ActionT](ABC):
     """Checks, performs and verifies one kind of action. ``GuardedExecutor`` calls it at most once.
 
     The texts that a handler returns enter the ledger, so they must not contain secrets, query texts,

@@ -3,10 +3,10 @@
 from abc import abstractmethod
 
 from engine.platforms.action_context import ActionContext
-from engine.remediation.actions.handler import ActionHandler, ActionT
+from engine.remediation.actions.handler import ActionHandler
 
 
-class ResumableHandler(ActionHandler[ActionT]):
+class ResumableHandler[ActionT](ActionHandler[ActionT]):
     """A handler that journals its steps."""
 
     @abstractmethod

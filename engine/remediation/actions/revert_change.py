@@ -5,7 +5,6 @@ import shutil
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 import structlog
 
@@ -58,7 +57,6 @@ from engine.remediation.restore.validation import validate
 VALIDATION_TIMEOUT_S = 60.0
 MAX_RESTART_DELAY_MS = 3_600_000
 """An undo that is resumed later than this changes nothing, because people will have taken over."""
-_Result = TypeVar("_Result")
 _HOST_KEYS = ("file", "section_file", "link", "checkout", "program")
 _INTERRUPTED_STATES = {
     Phase.RESTORING: "the files may be partly restored",
@@ -131,7 +129,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
             copies = directory_for_copies(self._copies_dir, context.order)
             try:
                 await _to_end(_plan, changes, plan := UndoPlan(copies))
-            except (ActionRefusedError, OSError):
+            except ActionRefusedError, OSError:
                 shutil.rmtree(copies, ignore_errors=True)
                 raise
             instance = (await self._status(action)).generation
@@ -383,7 +381,7 @@ def _plan(changes: Sequence[PartChange], plan: UndoPlan) -> list[str]:
     return [it.plan(plan) for it in restores]
 
 
-async def _to_end(function: Callable[..., _Result], *arguments: object) -> _Result:
+async def _to_end[Result](function: Callable[..., Result], *arguments: object) -> Result:
     """Call a function in a thread. A cancellation waits for it, so that no two write at once."""
     call = asyncio.ensure_future(asyncio.to_thread(function, *arguments))
     try:

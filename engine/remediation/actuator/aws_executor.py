@@ -8,7 +8,7 @@ done. The other requests set a desired state and are idempotent.
 
 import asyncio
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar, assert_never
+from typing import Any, assert_never
 
 from engine.core.aws.bindings import (
     NO_GENERATION,
@@ -51,7 +51,6 @@ ROLLOUT_TIMEOUT_S = 720.0
 """The time for all instances of a group. The agents wait for a step for 15 minutes."""
 POLL_INTERVAL_S = 1.0
 """Each poll makes two requests. ECS allows an account twenty per second."""
-T = TypeVar("T")
 
 
 class AwsExecutor:
@@ -235,7 +234,7 @@ class AwsExecutor:
         except TimeoutError:
             return ExecutorReport(OutcomeKind.UNKNOWN, None, "no new instance started in time")
 
-    async def _call(self, work: Callable[..., T], *args: object) -> T:
+    async def _call[T](self, work: Callable[..., T], *args: object) -> T:
         """Run blocking ``work`` in a thread and convert AWS errors to ``OSError``."""
         try:
             return await asyncio.to_thread(work, *args)

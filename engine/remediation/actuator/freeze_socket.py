@@ -76,7 +76,7 @@ async def _read_request(reader: asyncio.StreamReader) -> bytes | None:
         async with asyncio.timeout(REQUEST_TIMEOUT_S):
             line = await reader.readuntil(b"\n")
         return bytes.fromhex(line.decode("ascii").strip())
-    except (ValueError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+    except ValueError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError:
         return None
 
 

@@ -42,8 +42,11 @@ async def serve_freeze_port(
     server = await asyncio.start_server(
         make_freeze_handler(obey, say, MAX_CONNECTIONS_PER_HOST), *at, limit=MAX_LINE_BYTES
     )
-    async with server:
+    try:
         yield
+    finally:
+        server.close()
+        server.abort_clients()
 
 
 async def send_remote_freeze_command(

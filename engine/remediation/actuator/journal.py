@@ -269,7 +269,7 @@ class ActionJournal:
         try:
             spare = read_regular_file(self._spare, SPARE_BYTES)
             state, word = msgspec.json.decode(spare, type=tuple[FreezeState, bytes])
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             if not self._spare.exists() or self._spare.lstat().st_size < SPARE_BYTES:
                 self._write_spare(b"")
             return

@@ -64,7 +64,7 @@ async def serve_status_socket(
                     await asyncio.sleep(
                         0.1
                     )  # A client that floods the socket must not take the CPU.
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             pass  # The client disconnected or is not reading.
         finally:
             callers -= 1

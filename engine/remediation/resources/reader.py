@@ -103,7 +103,7 @@ class ServiceStateReader:
         for source in self._together:
             self._one_at_a_time |= dict.fromkeys(source.bindings, asyncio.Lock())
 
-    def continue_from(self, previous: "ServiceStateReader") -> None:
+    def continue_from(self, previous: ServiceStateReader) -> None:
         """Take over what the reader of the previous fleet knew about the services that remain."""
         old = vars(previous)
         same = {name for name, it in self._bindings.items() if old["_bindings"].get(name) == it}

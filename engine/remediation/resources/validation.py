@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
-from typing import TypeVar, get_args
+from typing import get_args
 
 import msgspec
 
@@ -18,7 +18,6 @@ from engine.remediation.resources.bindings import Binding
 
 __all__ = ["read_resources"]
 
-T = TypeVar("T")
 
 _KINDS: dict[str, type[Binding]] = {str(it.__struct_config__.tag): it for it in get_args(Binding)}
 
@@ -77,7 +76,7 @@ def _check_parameters(place: str, rows: object) -> None:
         )
 
 
-def _convert(place: str, table: Mapping[str, object], kind: type[T]) -> T:
+def _convert[T](place: str, table: Mapping[str, object], kind: type[T]) -> T:
     try:
         return msgspec.convert(table, kind)
     except msgspec.ValidationError as error:

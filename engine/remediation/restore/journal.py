@@ -69,7 +69,7 @@ def read_journal(directory: Path) -> UndoJournal | None:
     """Return the journal in an undo's directory, or None if there is no valid one."""
     try:
         return msgspec.convert(json.loads((directory / FILE_NAME).read_bytes()), UndoJournal)
-    except (FileNotFoundError, ValueError, msgspec.ValidationError):
+    except FileNotFoundError, ValueError, msgspec.ValidationError:
         return None
 
 

@@ -33,11 +33,11 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     copy: str = ""
     """The private file that has the content."""
 
-    def has_content_of(self, other: "Entry") -> bool:
+    def has_content_of(self, other: Entry) -> bool:
         """Check whether two entries have the same type and content."""
         return (self.kind, self.content) == (other.kind, other.content)
 
-    def matches(self, other: "Entry") -> bool:
+    def matches(self, other: Entry) -> bool:
         """Check whether two entries have the same content and, if they are files, owner and mode."""
         has_access = (self.uid, self.gid, self.mode) == (other.uid, other.gid, other.mode)
         return self.has_content_of(other) and (has_access or self.kind is not EntryKind.FILE)

@@ -58,8 +58,8 @@ class RoutingExecutor:
     def __init__(
         self,
         executors: Mapping[str, ProcessExecutor],
-        turner: "ParameterExecutor | None" = None,
-        guarded: "GuardedExecutor | None" = None,
+        turner: ParameterExecutor | None = None,
+        guarded: GuardedExecutor | None = None,
         workers: WorkerRestartGuard | None = None,
         jobs: HeldJobGuard | None = None,
     ) -> None:

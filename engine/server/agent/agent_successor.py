@@ -88,7 +88,7 @@ async def _wait_for_key_change(
     generation: int,
     signer: Ed25519Signer,
     follower: LedgerFollower,
-    following: "asyncio.Task[None]",
+    following: asyncio.Task[None],
 ) -> None:
     """Wait until the cluster configuration lists this replacement agent's key.
 
@@ -111,9 +111,9 @@ async def _wait_for_epoch_start(
     paths: DataPaths,
     agent: AgentId,
     generation: int,
-    genesis: "Genesis",
+    genesis: Genesis,
     follower: LedgerFollower,
-    following: "asyncio.Task[None]",
+    following: asyncio.Task[None],
 ) -> None:
     """Wait until the epoch (configuration period) in which this replacement agent votes has begun.
 

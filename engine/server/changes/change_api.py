@@ -8,7 +8,7 @@ import re
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import UTC, datetime
 from http import HTTPStatus
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import msgspec
 
@@ -41,8 +41,6 @@ MAX_RECORDS_PER_MINUTE = 12
 """A pipeline in a loop must not push the observed changes out of the ledger's short list."""
 _COMMIT = re.compile(r"[0-9a-f]{7,}")
 _FULL_COMMIT_DIGITS = 40
-
-T = TypeVar("T")
 
 
 class _ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -125,7 +123,7 @@ class ChangeApi:
     def _authorize(self, token: str, scope: AccessScope) -> Grant:
         try:
             root = read_token(self._paths.stream_token)
-        except (Malformed, OSError):
+        except Malformed, OSError:
             raise _HttpError(HTTPStatus.SERVICE_UNAVAILABLE, "tokens cannot be checked") from None
         grant = check(root, token.strip(), self._clock.unix_ms())
         self._revocations.refresh()
@@ -220,7 +218,7 @@ def _time_ms(text: str, now_ms: int) -> int:
     try:
         at = datetime.fromisoformat(text)
         return int(1_000 * at.replace(tzinfo=at.tzinfo or UTC).timestamp())
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass
     try:
         return now_ms - 1_000 * parse_duration_s(text)
@@ -230,7 +228,7 @@ def _time_ms(text: str, now_ms: int) -> int:
         ) from None
 
 
-def _decode(body: bytes, kind: type[T]) -> T:
+def _decode[T](body: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(body, type=kind)
     except (ValueError, RecursionError) as error:

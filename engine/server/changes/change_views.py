@@ -25,7 +25,7 @@ from engine.server.changes.change_intake import MAX_RECENT, ChangeIntake
 from engine.stream.changes import ChangeHistory, ShownChange
 from engine.stream.state import ScreenState
 from engine.summary.change_text import diff_excerpt, shown_change, undo_reminders, with_reversals
-from engine.summary.model import IncidentSummary  # noqa: TC001
+from engine.summary.model import IncidentSummary
 from engine.summary.names import command_name, label, labelled_change
 from engine.telemetry.change_reports import ChangeReports
 

@@ -71,7 +71,7 @@ def service_names(manifest: Manifest, settings: EngineSettings) -> ServiceNames:
 
 def exporter_collectors(
     manifest: Manifest, settings: EngineSettings, *, checks_machine: bool
-) -> list["ExporterCollector"]:
+) -> list[ExporterCollector]:
     """Return a collector for each Prometheus server whose exporters are read."""
     is_checked = checks_machine and settings.checks.host
     own = (socket.gethostname().partition(".")[0],) if is_checked else ()

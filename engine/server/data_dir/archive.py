@@ -242,5 +242,5 @@ def open_backup_reader(path: Path) -> Generator[BackupReader]:
                 announced = _SizeLimitedReader(path, packed)
                 with tarfile.open(fileobj=announced, mode="r|") as it:
                     yield BackupReader(path, announced, it)
-        except (tarfile.TarError, gzip.BadGzipFile, EOFError, zlib.error):
+        except tarfile.TarError, gzip.BadGzipFile, EOFError, zlib.error:
             raise _damaged(path) from None

@@ -162,10 +162,10 @@ def is_temporary(path: str) -> bool:
 def _fits(name: str, pattern: str) -> bool:
     parts, wanted = name.split("/"), pattern.split("/")
     if wanted[-1] == "**":
-        return len(parts) >= len(wanted) and all(map(fnmatchcase, parts, wanted[:-1]))
+        return len(parts) >= len(wanted) and all(map(fnmatchcase, parts, wanted[:-1], strict=False))
     if wanted[0] == "**":
         return fnmatchcase(parts[-1], wanted[-1])
-    return len(parts) == len(wanted) and all(map(fnmatchcase, parts, wanted))
+    return len(parts) == len(wanted) and all(map(fnmatchcase, parts, wanted, strict=False))
 
 
 class FileUsage(NamedTuple):

@@ -98,7 +98,7 @@ async def read_report(path: Path) -> CheckReport | None:
                 return msgspec.json.decode(await reader.readuntil(), type=CheckReport)
             finally:
                 writer.close()
-    except (OSError, EOFError, ValueError, asyncio.LimitOverrunError):
+    except OSError, EOFError, ValueError, asyncio.LimitOverrunError:
         return None
 
 

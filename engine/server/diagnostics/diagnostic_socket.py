@@ -243,7 +243,7 @@ async def query_actuator(path: Path, query: ActuatorQuery) -> Diagnostics:
                 reply = msgspec.json.decode(await reader.readuntil(), type=_Reply)
             finally:
                 writer.close()
-    except (OSError, EOFError, ValueError, asyncio.LimitOverrunError):
+    except OSError, EOFError, ValueError, asyncio.LimitOverrunError:
         raise QueryFailed(
             "the actuator did not answer: it is busy, stopped or unreachable"
         ) from None

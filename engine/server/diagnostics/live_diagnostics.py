@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TypeVar
 
 from engine.checks.model import CheckReport
 from engine.config.loader import EngineSettings
@@ -40,8 +39,6 @@ PROMQL_TIMEOUT_S = 10
 MAX_PROMQL_MINUTES = 10_080
 MAX_PROMQL_BYTES = 2 << 20
 MAX_PROMQL_SERIES = 500
-
-_T = TypeVar("_T")
 
 
 class LiveDiagnostics:
@@ -97,7 +94,7 @@ class LiveDiagnostics:
                 async with self._promql_turn:
                     return await self._promql(query)
 
-    async def _read(self, work: Callable[[], _T]) -> _T:
+    async def _read[T](self, work: Callable[[], T]) -> T:
         """Run blocking reads one at a time. A thread keeps its turn if its client leaves."""
         await self._file_turn.acquire()
         task = asyncio.ensure_future(run_in_daemon_thread(work))

@@ -37,7 +37,7 @@ log = structlog.get_logger()
 class WorkloadDiscovery:
     """Reports new and deleted workloads to the ledger. One instance serves all epochs."""
 
-    def __init__(self, monitor: "MachineMonitor | None" = None, file: Path | None = None) -> None:
+    def __init__(self, monitor: MachineMonitor | None = None, file: Path | None = None) -> None:
         """Follow the host too if its ``monitor`` is given, with a ``file`` for what scans remember."""
         self._monitor, self._file = monitor, file
         self._host: HostWatch | None = None

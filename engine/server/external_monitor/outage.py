@@ -29,7 +29,7 @@ class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether both the site and the swarm have recovered."""
         return not (self.site or self.swarm)
 
-    def with_state(self, *, site: bool, swarm: bool, is_told: bool | None, why: str) -> "Outage":
+    def with_state(self, *, site: bool, swarm: bool, is_told: bool | None, why: str) -> Outage:
         """Return a copy of this outage with the current status of the site and the swarm.
 
         Args:

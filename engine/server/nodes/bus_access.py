@@ -54,10 +54,10 @@ log = structlog.get_logger()
 
 
 async def sync_bus_access(
-    paths: "DataPaths",
-    constitution: "Callable[[], Genesis]",
-    supervisor: "Supervisor",
-    bus: "Bus",
+    paths: DataPaths,
+    constitution: Callable[[], Genesis],
+    supervisor: Supervisor,
+    bus: Bus,
     has_trouble: Callable[[], bool],
 ) -> None:
     """Keep the message bus's list of allowed remote clients up to date, until cancelled.
@@ -101,20 +101,20 @@ async def sync_bus_access(
         await next_tick(POLL_INTERVAL_S, POLL_INTERVAL_S if wanted.members else IDLE_TICK_S)
 
 
-def bus_operators(paths: "DataPaths", named: Iterable[str] = ()) -> list[str]:
+def bus_operators(paths: DataPaths, named: Iterable[str] = ()) -> list[str]:
     """Return the operators on whose subjects the agents listen. Before the bootstrap, they are ``named``."""
     with suppress(OSError, Malformed):  # The engine reports a damaged genesis.
         named = genesis.read(paths.genesis).operators
     return sorted({*server.OPERATORS, *named})
 
 
-def _signal_bus_server(supervisor: "Supervisor", number: signal.Signals) -> None:
+def _signal_bus_server(supervisor: Supervisor, number: signal.Signals) -> None:
     pid = next((it.pid for it in supervisor.states if it.name == BUS), 0)
     if pid:
         os.kill(pid, number)
 
 
-def _wanted(paths: "DataPaths", now: "Genesis", before: RemoteBusConfig) -> RemoteBusConfig:
+def _wanted(paths: DataPaths, now: Genesis, before: RemoteBusConfig) -> RemoteBusConfig:
     """Return the message bus's remote access settings for the current cluster configuration.
 
     If the engine's own remote port failed to open, the bus keeps its address from the previous settings.
@@ -135,7 +135,7 @@ def _wanted(paths: "DataPaths", now: "Genesis", before: RemoteBusConfig) -> Remo
     return RemoteBusConfig(servers, members, before.password or secrets.token_urlsafe(32))
 
 
-def _members(paths: "DataPaths", now: "Genesis") -> Iterator[tuple[str, RemoteBusMember]]:
+def _members(paths: DataPaths, now: Genesis) -> Iterator[tuple[str, RemoteBusMember]]:
     """Yield the remote bus clients: the nodes and the agents that they host."""
     for name, post in sorted(amendments_of(now).posts.items()):
         agents = ((str(agent), None) for agent in hosted_at(paths, name))

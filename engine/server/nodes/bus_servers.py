@@ -106,7 +106,7 @@ class BusServers:
     def _read(self, node: str, kind: str) -> bytes:
         try:
             return read_bounded_bytes(self._file(node, kind), MAX_COMMAND_BYTES, "remove the file")
-        except (OSError, Malformed):
+        except OSError, Malformed:
             return b""
 
     def _write(self, node: str, kind: str, data: bytes) -> None:

@@ -344,7 +344,7 @@ def store_freeze_command(
 def _newest_freeze_command(paths: DataPaths) -> bytes:
     try:
         return read_bounded_bytes(paths.awaited / _FREEZE_FILE, MAX_COMMAND_BYTES, _RETRY_HINT)
-    except (OSError, Malformed):
+    except OSError, Malformed:
         return b""
 
 
@@ -427,7 +427,7 @@ def _awaited(paths: DataPaths, name: str) -> ExpectedNode | None:
     try:
         data = read_bounded_bytes(_key(paths, name), MAX_COMMAND_BYTES, _RETRY_HINT)
         return msgspec.json.decode(data, type=ExpectedNode)
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return None
 
 
@@ -435,7 +435,7 @@ def request_of(paths: DataPaths, name: AuthorId) -> bytes:
     """Return the newest signed request from the node ``name``, or ``b""`` if there is none."""
     try:
         return read_bounded_bytes(_request_path(paths, name), MAX_COMMAND_BYTES, _RETRY_HINT)
-    except (OSError, Malformed):
+    except OSError, Malformed:
         return b""
 
 
@@ -450,7 +450,7 @@ def hosted_at(paths: DataPaths, name: str) -> dict[AgentId, int]:
     try:
         data = read_bounded_bytes(_hosts(paths, name), MAX_COMMAND_BYTES, _RETRY_HINT)
         return msgspec.json.decode(data, type=dict[AgentId, int])
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return {}
 
 
@@ -473,7 +473,7 @@ def reported_cpu_s(paths: DataPaths, agent: AgentId, generation: int) -> int:
     try:
         data = read_bounded_bytes(_progress(paths, agent), MAX_COMMAND_BYTES, _RETRY_HINT)
         progress = msgspec.json.decode(data, type=AgentProgress)
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return 0
     return progress.cpu_s if progress.generation == generation else 0
 

@@ -80,7 +80,7 @@ class HostedProcesses:
         file = self._paths.claim(agent, self._agents[agent])
         try:
             return read_bounded_bytes(file, MAX_CLAIM_BYTES, "restart the node")
-        except (OSError, Malformed):
+        except OSError, Malformed:
             return b""
 
     async def follow(self, welcome: NodeResponse) -> None:

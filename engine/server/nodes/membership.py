@@ -281,7 +281,7 @@ class NodeCredentials:
         try:
             data = read_bounded_bytes(self._welcome, MAX_RESPONSE_BYTES, "join again")
             return msgspec.json.decode(data, type=NodeResponse)
-        except (OSError, Malformed, msgspec.DecodeError):
+        except OSError, Malformed, msgspec.DecodeError:
             return NodeResponse()
 
     @property

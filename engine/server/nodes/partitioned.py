@@ -149,5 +149,5 @@ def _read(file: Path) -> Sequence[ActedWhilePartitioned]:
         return msgspec.json.decode(
             read_bounded_bytes(file, MAX_BYTES, "remove it"), type=tuple[ActedWhilePartitioned, ...]
         )
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return ()

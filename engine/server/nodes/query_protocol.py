@@ -4,7 +4,7 @@ They travel over the node's TLS connection to the engine, because every node can
 """
 
 import zlib
-from typing import Annotated, Any, TypeVar, cast
+from typing import Annotated, Any, cast
 
 import msgspec
 
@@ -35,7 +35,6 @@ MAX_PACKED_BYTES = MAX_COMMAND_BYTES - 2_048
 MAX_UNPACKED_BYTES = 1 << 19
 
 NodeQuery = LogQuery | SnapshotQuery | RequestsQuery | SessionsQuery | HopQuery | InventoryQuery
-_Result = TypeVar("_Result", LogPage, Diagnostics)
 
 
 class _Header(msgspec.Struct, frozen=True, array_like=True):
@@ -135,7 +134,7 @@ def pack(result: LogPage | Diagnostics) -> bytes:
             result = Diagnostics(result.lines[:-cut], tuple(missing))
 
 
-def unpack(packed: bytes, kind: type[_Result]) -> _Result:
+def unpack[Result: (LogPage, Diagnostics)](packed: bytes, kind: type[Result]) -> Result:
     """Decode what ``pack`` returned.
 
     Raises:
@@ -144,5 +143,5 @@ def unpack(packed: bytes, kind: type[_Result]) -> _Result:
     try:
         data = zlib.decompressobj().decompress(packed, MAX_UNPACKED_BYTES)
         return msgspec.json.decode(data, type=kind)
-    except (zlib.error, ValueError, RecursionError):
+    except zlib.error, ValueError, RecursionError:
         raise QueryFailed("the node's answer is invalid") from None

@@ -100,7 +100,7 @@ class QueryResponder:
                     for key in list(queries)[:MAX_PENDING]:
                         received.append(key)
                         tasks.create_task(self._reply(link, key, bytes(queries[key])))
-                except (EngineUnavailable, OSError):
+                except EngineUnavailable, OSError:
                     pause_s, self.suspects = RETRY_S, ()
                 except (Malformed, KeyFileError, msgspec.DecodeError) as error:
                     log.info("queries_not_fetched", why=str(error))

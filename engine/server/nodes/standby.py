@@ -9,7 +9,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 import msgspec
@@ -48,7 +47,6 @@ CONNECT_TIMEOUT_S = 3.0
 RESTART_AFTER_S = 5.0
 MAX_FILE_BYTES = 1 << 20
 _IN_CONTACT, _NO_CONTACT = b"1", b"0"
-_T = TypeVar("_T")
 log = structlog.get_logger()
 
 
@@ -233,7 +231,7 @@ class _Standby:
         )
 
 
-def _read(file: Path, kind: type[_T]) -> _T | None:
+def _read[T](file: Path, kind: type[T]) -> T | None:
     try:
         return msgspec.json.decode(read_bounded_bytes(file, MAX_FILE_BYTES, "remove it"), type=kind)
     except FileNotFoundError:

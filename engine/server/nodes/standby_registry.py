@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -23,7 +22,6 @@ MAX_RECORDED = 500
 MAX_BYTES = 2 << 20
 REPORT_TTL_MS = 30_000
 """The standby reports every 5 s. After this long without a report, it is not relied on."""
-_T = TypeVar("_T")
 
 
 class RecordedOutage(msgspec.Struct, frozen=True):
@@ -103,8 +101,8 @@ def read_outages(ledger: Path) -> tuple[RecordedOutage, ...]:
     return _read(ledger.with_name(OUTAGES_FILE), tuple[RecordedOutage, ...]) or ()
 
 
-def _read(file: Path, kind: type[_T]) -> _T | None:
+def _read[T](file: Path, kind: type[T]) -> T | None:
     try:
         return msgspec.json.decode(read_bounded_bytes(file, MAX_BYTES, "remove it"), type=kind)
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return None

@@ -230,7 +230,7 @@ class OperatorCommandRouter:
         """
         try:
             return parse_reply(await self._knock(payload))
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             stops = any(
                 isinstance(operation, AutomationFrozen) for operation in submission.operations
             )

@@ -22,7 +22,7 @@ INTERVAL_MS = EVERY_SECOND.health_ms
 
 async def collect_demo(
     paths: DataPaths,
-    sources_for: Callable[[EngineSettings], "LiveTelemetrySources"],
+    sources_for: Callable[[EngineSettings], LiveTelemetrySources],
     window: SlidingWindow,
     clock: Clock,
 ) -> None:

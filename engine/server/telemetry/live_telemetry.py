@@ -283,7 +283,7 @@ class LiveTelemetrySources:
             in_turn.sites = partial(self._known_sites, self._clock.monotonic_ns())
             tasks.create_task(in_turn.run())
 
-    def _known_sites(self, started_ns: int) -> "list[Site] | None":
+    def _known_sites(self, started_ns: int) -> list[Site] | None:
         """Return the sites on the maps, or None while the first map may still be on its way."""
         settings, waited_s = self._settings, (self._clock.monotonic_ns() - started_ns) / 1e9
         is_due = not self._sites and waited_s < FIRST_MAP_WAIT_S and settings.checks.map
@@ -346,7 +346,7 @@ class LiveTelemetrySources:
             doors.names,
         )
 
-    async def _take_copy(self, sent: "RawIngestRequest") -> None:
+    async def _take_copy(self, sent: RawIngestRequest) -> None:
         """Queue a telemetry request that the engine has relayed to this agent.
 
         If the queue is full, wait. Meanwhile the engine buffers or drops further requests.

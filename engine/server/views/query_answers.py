@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -48,8 +48,6 @@ LEDGER_ANSWER_VALID_MS = 60_000
 CHANGE_ANSWER_VALID_MS = 1_000
 MAX_SHARED_READS = 16
 
-_T = TypeVar("_T")
-
 
 class _SharedReads:
     """Runs blocking reads one at a time in a thread, and shares each result among its queries."""
@@ -58,7 +56,7 @@ class _SharedReads:
         self._turn = asyncio.Lock()
         self._reads: dict[Hashable, asyncio.Task[Any]] = {}
 
-    async def read(self, key: Hashable, work: Callable[[], _T]) -> _T:
+    async def read[T](self, key: Hashable, work: Callable[[], T]) -> T:
         """Return the result of ``work``, or of an earlier call with the same ``key``.
 
         A read continues if its client leaves, because a thread cannot be stopped.
@@ -71,10 +69,10 @@ class _SharedReads:
                 del self._reads[oldest]
             task = self._reads[key] = asyncio.create_task(self._run(work))
             task.add_done_callback(partial(self._forget_failure, key))
-        result: _T = await asyncio.shield(self._reads[key])
+        result: T = await asyncio.shield(self._reads[key])
         return result
 
-    async def _run(self, work: Callable[[], _T]) -> _T:
+    async def _run[T](self, work: Callable[[], T]) -> T:
         async with self._turn:
             return await run_in_daemon_thread(work)
 
@@ -207,11 +205,11 @@ class EngineQueries:
             )
         return undo_obstacle(change, self._window.changes, self._clock.unix_ms())
 
-    async def _read_changes(self, query: Hashable, work: Callable[[], _T]) -> _T:
+    async def _read_changes[T](self, query: Hashable, work: Callable[[], T]) -> T:
         period = self._clock.unix_ms() // CHANGE_ANSWER_VALID_MS
         return await self._change_reads.read((query, period), work)
 
-    async def _read_ledger(self, query: Hashable, work: Callable[[], _T]) -> _T:
+    async def _read_ledger[T](self, query: Hashable, work: Callable[[], T]) -> T:
         now_ms = self._clock.unix_ms()
         stages = tuple(
             (key, it.status, self._machine.severity_of(key))

@@ -306,6 +306,6 @@ def _parses(path: str, text: str) -> bool:
     try:
         if parse:
             parse(text.removeprefix("\ufeff"))
-    except (ValueError, SyntaxError, RecursionError, yaml.YAMLError):
+    except ValueError, SyntaxError, RecursionError, yaml.YAMLError:
         return False
     return True

@@ -202,7 +202,7 @@ class CheckRunner:
     def _carry_out(
         self,
         effects: Collection[Effect],
-        address: "_AddressChecks",
+        address: _AddressChecks,
         session: aiohttp.ClientSession,
         tasks: asyncio.TaskGroup,
     ) -> None:
@@ -221,7 +221,7 @@ class CheckRunner:
         self,
         number: int,
         url: str,
-        address: "_AddressChecks",
+        address: _AddressChecks,
         session: aiohttp.ClientSession,
         tasks: asyncio.TaskGroup,
     ) -> None:

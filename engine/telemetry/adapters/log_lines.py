@@ -390,5 +390,5 @@ _READERS: dict[LogFormat, Callable[[str, float], _ParsedLine | None]] = {
 def _fields(line: str) -> dict[str, object]:
     try:
         return msgspec.json.decode(line, type=dict[str, object])
-    except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeEncodeError, RecursionError:
         return {}

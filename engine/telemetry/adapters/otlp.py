@@ -154,7 +154,7 @@ class _Resources:
         self._names = names
         self.warning = ""
 
-    def read(self, resource: "Resource") -> tuple[str, Step | None]:
+    def read(self, resource: Resource) -> tuple[str, Step | None]:
         """Return an OTLP resource's service name, and a function that rejects its records if needed.
 
         The second value is None unless the resource belongs to an environment that is not monitored.
@@ -240,7 +240,7 @@ _RESPONSES: dict[OtlpSignal, tuple[type[Message], str]] = {
 }
 
 
-def _descriptor_of(signal: OtlpSignal) -> "Descriptor":
+def _descriptor_of(signal: OtlpSignal) -> Descriptor:
     # The descriptor's class depends on how the protobuf library was built.
     return cast("Descriptor", _REQUESTS[signal].DESCRIPTOR)
 

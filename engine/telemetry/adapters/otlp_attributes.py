@@ -31,7 +31,7 @@ SERVICE_ATTRIBUTES = (
 NAMESPACE = "k8s.namespace.name"
 
 
-def service_of(resource: "Resource", fleet: ServiceNames | None = None) -> str:
+def service_of(resource: Resource, fleet: ServiceNames | None = None) -> str:
     """Return the service of ``resource``, or "" if it has none or the SDK generated the name.
 
     With ``fleet``, a workload in another namespace gets a qualified name that matches no service.
@@ -53,7 +53,7 @@ def service_of(resource: "Resource", fleet: ServiceNames | None = None) -> str:
     return fleet.qualify(service, said.get(NAMESPACE, "")) if fleet else service
 
 
-def environment_labels(resource: "Resource") -> dict[str, str]:
+def environment_labels(resource: Resource) -> dict[str, str]:
     """Return the attributes of ``resource`` that may name its environment."""
     pairs = resource.attributes[:MAX_RESOURCE_ATTRIBUTES]
     return {it.key: it.value.string_value for it in pairs if it.key in LABELS}
@@ -62,7 +62,7 @@ def environment_labels(resource: "Resource") -> dict[str, str]:
 class ResourceIdentity:
     """Checksum of an OTLP resource's attributes, which tells the senders of a metric apart."""
 
-    def __init__(self, resource: "Resource") -> None:
+    def __init__(self, resource: Resource) -> None:
         said = sorted(
             f"{pair.key}={text_of(pair.value)}"
             for pair in resource.attributes[:MAX_RESOURCE_ATTRIBUTES]
@@ -81,7 +81,7 @@ class ResourceIdentity:
         return f"{zlib.crc32(scope.encode(), self._checksum or 0):08x}"
 
 
-def source_of(resource: "Resource", scope: str) -> str:
+def source_of(resource: Resource, scope: str) -> str:
     """Return a short ID for the sender of a metric: its OTLP resource and instrumentation scope."""
     return ResourceIdentity(resource).source_of(scope)
 
@@ -97,7 +97,7 @@ def seconds_of(unix_nano: int) -> float:
     return unix_nano * NANO
 
 
-def text_of(value: "AnyValue") -> str:
+def text_of(value: AnyValue) -> str:
     """Return a scalar attribute value as text, or a type placeholder for a list or map."""
     which = value.WhichOneof("value")
     if which is None:

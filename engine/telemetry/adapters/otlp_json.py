@@ -127,5 +127,5 @@ def _bytes(value: str) -> bytes:
 def _id(value: object) -> bytes:
     try:
         return bytes.fromhex(str(value))
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise Malformed(f"the id {str(value)[:40]!r} is not hexadecimal") from None

@@ -64,7 +64,7 @@ def _severity(number: int) -> str:
     return next(word for least, word in _SEVERITIES if number >= least)
 
 
-def log_of(service: str, row: "OtlpLog", reader: LogReader, unclear: list[str]) -> list[Record]:
+def log_of(service: str, row: OtlpLog, reader: LogReader, unclear: list[str]) -> list[Record]:
     """Convert one OTLP log record. ``reader`` infers the severity of records that have none.
 
     Raises:
@@ -115,7 +115,7 @@ def _exception_text(fields: Mapping[str, str], body: str) -> str:
     return f"{thrown}; caused by {cause}" if thrown else cause
 
 
-def _body_text(body: "AnyValue", fields: Mapping[str, str]) -> str:
+def _body_text(body: AnyValue, fields: Mapping[str, str]) -> str:
     """Return a log body as text: a map's message field, or a list's items joined by spaces."""
     if body.WhichOneof("value") == "array_value":
         return " ".join(text_of(value) for value in body.array_value.values[:MAX_SPAN_ATTRIBUTES])
@@ -126,7 +126,7 @@ def _body_text(body: "AnyValue", fields: Mapping[str, str]) -> str:
 
 
 def _flatten_attributes(
-    pairs: "Sequence[KeyValue]",
+    pairs: Sequence[KeyValue],
     wanted: Container[str] | None = None,
     within: str = "",
     nested: int = MAX_NESTING,

@@ -135,7 +135,7 @@ def _point(
     return MetricPoint(seconds_of(at_ns), teller.service, series, value, kind, teller.source)
 
 
-def _labels(attributes: Iterable["KeyValue"]) -> dict[str, str]:
+def _labels(attributes: Iterable[KeyValue]) -> dict[str, str]:
     labels: dict[str, str] = {}
     for pair in attributes:
         if len(labels) == MAX_ATTRIBUTES:

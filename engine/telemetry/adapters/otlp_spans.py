@@ -60,7 +60,7 @@ AttributePairs = tuple[tuple[str, str], ...]
 """Pairs of attribute name and text value."""
 
 
-def span_of(service: str, row: "OtlpSpan") -> list[Record]:
+def span_of(service: str, row: OtlpSpan) -> list[Record]:
     """Convert one OTLP span to a record.
 
     Raises:

@@ -247,7 +247,7 @@ class PrometheusConnection:
                     body = await read_limited_body(response, MAX_ANSWER_BYTES)
                 except Malformed as error:
                     raise QueryTooLargeError(f"{shown}: {error}") from None
-        except (aiohttp.ClientError, TimeoutError, OSError):
+        except aiohttp.ClientError, TimeoutError, OSError:
             raise Malformed(f"{shown}: no response") from None
         if response.status == 503:
             raise Malformed(f"{shown}: the server is unavailable (status 503)")

@@ -94,14 +94,14 @@ async def _label_syntax(api: PrometheusApi, within: Mapping[str, int]) -> LabelS
     """Find the dotted labels, which Prometheus 3 needs in quotes and older VictoriaMetrics without."""
     try:
         labels = names_in(await api.ask("labels", within))
-    except (QueryRejectedError, QueryTooLargeError):
+    except QueryRejectedError, QueryTooLargeError:
         return LabelSyntax()
     dotted = [it for it in labels if "." in it and is_usable_name(it)]
     quote = '"'
     if dotted:
         try:
             await api.ask("query", {"query": 'sum by ("a.b") (vector(1))', "time": within["end"]})
-        except (QueryRejectedError, QueryTooLargeError):
+        except QueryRejectedError, QueryTooLargeError:
             quote = ""
     return LabelSyntax({it.replace(".", "_"): f"{quote}{it}{quote}" for it in dotted})
 
@@ -125,7 +125,7 @@ async def inspect_labels(
         try:
             body = await api.ask("query", {"query": promql, "time": at_s})
             found = samples_in(body)
-        except (QueryTooLargeError, JsonLimitExceeded):
+        except QueryTooLargeError, JsonLimitExceeded:
             middle = len(part) // 2
             pending += [(part[middle:], at_s), (part[:middle], at_s)] if middle else []
             too_large.update(() if middle else part)
@@ -156,7 +156,7 @@ async def measure_intervals(
         promql = f"min(10 * {in_1_min} > 25 or {in_10_min})"
         try:
             found = samples_in(await api.ask("query", {"query": promql, "time": at_s}))
-        except (QueryTooLargeError, QueryRejectedError, JsonLimitExceeded):
+        except QueryTooLargeError, QueryRejectedError, JsonLimitExceeded:
             continue
         if found and found[0].value >= 1:
             inventory.intervals_s[name] = min(MAX_INTERVAL_S, round(600 / found[0].value, 1))

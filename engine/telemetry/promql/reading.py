@@ -76,7 +76,7 @@ async def read_server(
     namer: ServiceNamer,
     times_s: Sequence[int],
     look_back_s: int = 3_600,
-) -> "ServerReading":
+) -> ServerReading:
     """Inspect the series that a server had shortly before each of ``times_s``, and plan the queries.
 
     Raises:

@@ -82,7 +82,7 @@ class ServedContents:
     def _changed_ns(self, directory: str) -> int:
         try:
             return files.status(resolve_below(self._root, directory)).st_ctime_ns
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return 0
 
     @reading("config.served_files")

@@ -80,9 +80,9 @@ class Directive(NamedTuple):
 
     name: str
     arguments: list[str]
-    children: list["Directive"]
+    children: list[Directive]
 
-    def blocks(self, name: str) -> list["Directive"]:
+    def blocks(self, name: str) -> list[Directive]:
         """Return the children with this name."""
         return [it for it in self.children if it.name == name]
 
@@ -98,14 +98,14 @@ class Directive(NamedTuple):
         """Return the arguments of all children with this name."""
         return [it for each in self.values(name) for it in each]
 
-    def at(self, *path: str) -> "Directive":
+    def at(self, *path: str) -> Directive:
         """Return one block with the children of all blocks at ``path``."""
         children = self.children
         for name in path:
             children = [it for each in children if each.name == name for it in each.children]
         return Directive("", [], children)
 
-    def descendants(self) -> Iterator["Directive"]:
+    def descendants(self) -> Iterator[Directive]:
         """Yield the directives at any depth below this one."""
         for it in self.children:
             yield it

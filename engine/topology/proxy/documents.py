@@ -29,7 +29,7 @@ def parse_document(path: str, text: str) -> Directive:
             value = yaml.load(text, yaml.BaseLoader)  # noqa: S506 -- builds only texts, lists and maps
         else:
             value = tomllib.loads(text) if path.endswith(".toml") else json.loads(text)
-    except (ValueError, RecursionError, yaml.YAMLError):
+    except ValueError, RecursionError, yaml.YAMLError:
         # The parser's message may quote a password.
         raise Malformed("its syntax is invalid, or it is a template") from None
     return Directive("", [], list(_directives("<<", value, count(), 0)))

@@ -40,7 +40,7 @@ class ConfigFiles:
     def _stamp(self, path: str) -> tuple[int, ...]:
         try:
             found = files.status(self.resolve(path))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return (0,)
         return found.st_ctime_ns, found.st_mtime_ns, found.st_dev, found.st_ino, found.st_size
 
@@ -54,7 +54,7 @@ class ConfigFiles:
         """Check whether ``path`` is a visible regular file."""
         try:
             return files.is_file(self._watch(path))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
 
     def include(self, pattern: str) -> Iterator[str]:

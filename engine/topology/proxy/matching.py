@@ -3,7 +3,7 @@
 import posixpath
 import re
 from collections.abc import Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 from urllib.parse import unquote
 
 from engine.topology.patterns import glob_pattern, search_pattern
@@ -25,14 +25,11 @@ class _Rule(Protocol):
     def skips_patterns(self) -> bool: ...
 
 
-_RuleT = TypeVar("_RuleT", bound=_Rule)
-
-
-def rules_for(routes: Sequence[_RuleT], path: str) -> list[_RuleT]:
+def rules_for[RuleT: _Rule](routes: Sequence[RuleT], path: str) -> list[RuleT]:
     """Return the rules that may apply to ``path``: exact matches, or else patterns and the longest prefix."""
     path = _normalized(path)
     candidates = [it for it in routes if _selector(it) in (f"= {path}", f"={path}")]
-    undecided: list[_RuleT] = []
+    undecided: list[RuleT] = []
     if not candidates:
         prefixes = [it for it in routes if path.startswith(_selector(it))]
         longest = max(map(_selector, prefixes), key=len, default="")

@@ -57,7 +57,7 @@ def blocking_rule(
         if not (tables := _tables(pid, address.version, {} if known is None else known)):
             return None
         packet = _inbound(pid, address, port) if is_inbound else _outbound(pid, address, port, uid)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     redirect = find_redirect(tables, packet)
     if (

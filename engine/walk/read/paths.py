@@ -30,7 +30,7 @@ def examine_path(
         tests = [
             _examine(root, it, parts, writes=writes, is_container=is_container) for it in users
         ]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     failed = [it for it in tests if it.problem is not None]
     if not failed:
@@ -49,7 +49,7 @@ def examine_mount(mount: ContainerMount, user: User, path: str, *, writes: bool)
         if any(files.is_link(root.joinpath(*parts[: it + 1])) for it in range(len(parts))):
             return None
         test = _examine(root, user, parts, writes=writes, is_container=True)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return test._replace(path=str(Path(mount.target, test.path.lstrip("/"))))
 

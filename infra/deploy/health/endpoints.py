@@ -145,7 +145,7 @@ def _json_object(text: object, who: str) -> dict[str, Any]:
     """Parse ``text`` as a JSON object, or raise ``DeployCheckFailed``."""
     try:
         found = json.loads(text) if isinstance(text, str | bytes) else None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         found = None
     if not isinstance(found, dict):
         raise DeployCheckFailed(f"{who} did not return a JSON object")

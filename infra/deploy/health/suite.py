@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from botocore.exceptions import BotoCoreError, ClientError
 
@@ -31,8 +31,6 @@ __all__ = [
 
 RETRY_DELAY_S = 0.3
 MAX_EVIDENCE_LENGTH = 300
-
-Answer = TypeVar("Answer")
 
 
 class DeployCheckFailed(Exception):
@@ -157,7 +155,7 @@ def _run_with_retries(sight: DeployCheckContext, check: DeployHealthCheck) -> De
     )
 
 
-def _in_thread(work: Callable[[], Answer]) -> "concurrent.futures.Future[Answer]":
+def _in_thread[Answer](work: Callable[[], Answer]) -> concurrent.futures.Future[Answer]:
     """Run ``work`` in a daemon thread and return a future for its result.
 
     A hung check can then be abandoned. An executor is not used, because its threads are joined at

@@ -67,7 +67,7 @@ def is_allowed(statements: Iterable[Statement], access: Access) -> bool:
 def _arn_matches(arn: str, pattern: str) -> bool:
     parts, patterns = arn.split(":", 5), pattern.split(":", 5)
     return pattern == "*" or (
-        len(parts) == len(patterns) and all(map(fnmatchcase, parts, patterns))
+        len(parts) == len(patterns) and all(map(fnmatchcase, parts, patterns, strict=True))
     )
 
 

@@ -214,7 +214,7 @@ class TravelResources(Resources):
         self._grant(FUNCTION, "lambda", self.ids[TABLE], "dynamodb:PutItem")
         self.ids[FUNCTION] = self._aws("lambda").create_function(
             FunctionName=FUNCTION,
-            Runtime="python3.11",
+            Runtime="python3.14",
             Role=self.ids[f"{FUNCTION} role"],
             Handler="index.handler",
             Code={"ZipFile": function_code()},

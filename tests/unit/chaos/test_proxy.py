@@ -46,7 +46,7 @@ async def proxied(
         assert callee is not None
         try:
             await callee(reader, writer)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             pass
         finally:
             writer.close()

@@ -52,7 +52,7 @@ async def served() -> AsyncGenerator[Served]:
         try:
             while await reader.readuntil(b"\r\n\r\n"):
                 writer.write(OK)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             writer.close()
 
     ports = ReservedPorts()

@@ -41,7 +41,7 @@ CHANGES = "limits.attempts 2 (was 4)"
 class Run:
     """A fake engine endpoint and its log. Commands are applied at entry ``number``."""
 
-    def __init__(self, folder: Path, after: Callable[["Run"], None] = lambda _: None) -> None:
+    def __init__(self, folder: Path, after: Callable[[Run], None] = lambda _: None) -> None:
         self.harness = ClusterHarness()
         self.paths = DataPaths(folder / "run").make()
         self.number = 1

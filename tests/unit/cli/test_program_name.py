@@ -1,7 +1,10 @@
 """Messages use the command name that the user can actually run."""
 
+import ast
 import io
+import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -45,23 +48,28 @@ def test_a_pipe_on_windows_gets_every_letter(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @pytest.mark.parametrize(
-    ("platform", "version", "reason"),
+    ("platform", "reason"),
     [
-        ("linux", (3, 11), ""),
-        ("linux", (3, 14), ""),
-        ("linux", (3, 10), "Python 3.11 to 3.14 is required, but this is Python 3.10"),
-        ("linux", (3, 15), "Python 3.11 to 3.14 is required, but this is Python 3.15"),
-        ("darwin", (3, 12), "this command needs Linux, but this machine runs macOS"),
-        ("win32", (3, 12), "this command needs Linux, but this machine runs Windows"),
+        ("linux", ""),
+        ("darwin", "this command needs Linux, but this machine runs macOS"),
+        ("win32", "this command needs Linux, but this machine runs Windows"),
     ],
 )
-def test_another_platform_or_python_is_one_sentence(
-    platform: str, version: tuple[int, int], reason: str
-) -> None:
-    assert platform_error(platform, version).partition(". ")[0] == reason
+def test_another_platform_is_one_sentence(platform: str, reason: str) -> None:
+    assert platform_error(platform).partition(". ")[0] == reason
 
 
 def test_ui_clients_do_not_need_linux() -> None:
-    assert not platform_error("darwin", (3, 12), "console")
-    assert not platform_error("win32", (3, 12), None)
-    assert platform_error("win32", (3, 10), "console")
+    assert not platform_error("darwin", "console")
+    assert not platform_error("win32", None)
+
+
+def test_an_older_python_gets_one_error_instead_of_a_syntax_error() -> None:
+    main = Path(__file__).resolve().parents[3] / "main.py"
+    ast.parse(main.read_text(), feature_version=(3, 11))
+    program = f"import runpy, sys; sys.version_info = (3, 13, 5); runpy.run_path({str(main)!r})"
+
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+
+    assert done.returncode == 1
+    assert done.stderr.startswith("Python 3.14 or later is required")

@@ -240,7 +240,7 @@ class Scripted:
         self.hz = 0
         self.breaks = False
 
-    def link(self, on_event: Callable[[LinkEvent], None], wish: StreamSubscription) -> "Scripted":
+    def link(self, on_event: Callable[[LinkEvent], None], wish: StreamSubscription) -> Scripted:
         self.tell, self.hz = on_event, wish.hz
         return self
 

@@ -63,7 +63,7 @@ OVERVIEW, LOGS = Call("overview"), Call("logs", {"service": "db"})
 class SmallToolbox:
     """Tools of a fleet whose database has a full disk, and whose log has a planted instruction."""
 
-    def __init__(self, site: "Site", has_logs: bool) -> None:
+    def __init__(self, site: Site, has_logs: bool) -> None:
         self._site, self._has_logs, self._count = site, has_logs, 0
 
     def specs(self) -> Sequence[ToolSpec]:

@@ -65,7 +65,7 @@ async def watched(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
 
 
 @pytest.fixture
-def process() -> Iterator["subprocess.Popen[bytes]"]:
+def process() -> Iterator[subprocess.Popen[bytes]]:
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as running:
         yield running
 
@@ -91,7 +91,7 @@ async def test_with_a_quorum_a_failing_service_is_left_to_the_agents(watched: Wa
 
 @pytest.mark.parametrize("is_engine_silent", [True, False])
 async def test_an_ended_process_is_named_when_nothing_else_can_read_its_state(
-    watched: Watched, process: "subprocess.Popen[bytes]", is_engine_silent: bool
+    watched: Watched, process: subprocess.Popen[bytes], is_engine_silent: bool
 ) -> None:
     invisible = WatchedService("contained", pid=1 << 23)
     await watched.play(2, services=(WatchedService("web", process.pid), invisible))

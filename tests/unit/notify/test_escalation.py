@@ -288,7 +288,7 @@ def _members(group: int) -> list[int]:
     for folder in Path("/proc").iterdir():
         try:
             fields = (folder / "stat").read_text().rsplit(")", 1)[1].split()
-        except (OSError, IndexError):
+        except OSError, IndexError:
             continue
         if fields[0] != "Z" and int(fields[2]) == group:
             found.append(int(folder.name))

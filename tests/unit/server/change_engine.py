@@ -1,6 +1,6 @@
 """The part of an engine that answers requests about changes, with a real state machine and change log."""
 
-from collections.abc import Callable  # noqa: TC003
+from collections.abc import Callable
 from pathlib import Path
 
 from msgspec.structs import replace

@@ -42,7 +42,7 @@ class RecordingClient:
             case _:
                 pass
 
-    async def __aenter__(self) -> "RecordingClient":
+    async def __aenter__(self) -> RecordingClient:
         self._task = asyncio.create_task(self.link.run())
         return self
 

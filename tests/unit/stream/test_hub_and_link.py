@@ -9,7 +9,7 @@ import time
 from collections.abc import AsyncGenerator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import pytest
 from msgspec.structs import replace
@@ -62,7 +62,6 @@ from tests.until import until
 
 pytestmark = pytest.mark.usefixtures("fast_time")
 TOKEN = "t" * 43
-L = TypeVar("L", bound=LinkEvent)
 
 
 async def _refuses_all(command: SignedCommand) -> CommandReply:
@@ -114,7 +113,7 @@ class RecordingClient:
         self.events: list[LinkEvent] = []
         self.link = StreamLink(find, self.events.append, SystemClock(), random.Random(1), wish)
 
-    async def __aenter__(self) -> "RecordingClient":
+    async def __aenter__(self) -> RecordingClient:
         self._task = asyncio.create_task(self.link.run())
         return self
 
@@ -122,7 +121,7 @@ class RecordingClient:
         self._task.cancel()
         await asyncio.gather(self._task, return_exceptions=True)
 
-    def all(self, kind: type[L]) -> list[L]:
+    def all[L: LinkEvent](self, kind: type[L]) -> list[L]:
         return [event for event in self.events if isinstance(event, kind)]
 
     @property

@@ -74,7 +74,7 @@ class Swarm:
             place, visits, self.rng.randint(-200, 200), self.rng.randrange(0, LOOK_MS, TICK_MS)
         )
 
-    def run(self, seconds: float) -> "Swarm":
+    def run(self, seconds: float) -> Swarm:
         end_ms = self.now_ms + round(1_000 * seconds)
         while self.now_ms < end_ms:
             self.now_ms += TICK_MS

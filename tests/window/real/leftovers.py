@@ -2,15 +2,13 @@
 
 import gc
 import threading
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from PySide6.QtCore import QEvent, QTimer
 from PySide6.QtWidgets import QApplication
 from vtkmodules.vtkCommonCore import vtkObjectBase
 
 TRIES = 5
-
-Kind = TypeVar("Kind")
 
 
 class Leftovers(NamedTuple):
@@ -21,14 +19,14 @@ class Leftovers(NamedTuple):
     widgets: frozenset[int]
 
     @classmethod
-    def now(cls) -> "Leftovers":
+    def now(cls) -> Leftovers:
         """Return the objects that are alive now."""
         vtk = frozenset(id(it) for it in _living(vtkObjectBase))
         threads = frozenset(it.ident for it in threading.enumerate())
         return cls(vtk, threads, frozenset(id(it) for it in QApplication.topLevelWidgets()))
 
     @staticmethod
-    def settled_since(before: "Leftovers") -> list[str]:
+    def settled_since(before: Leftovers) -> list[str]:
         """Describe the new objects that survive a few event loop iterations."""
         found: list[str] = []
         for _ in range(TRIES):
@@ -53,7 +51,7 @@ def _new_since(before: Leftovers) -> list[str]:
     return found
 
 
-def _living(kind: type[Kind]) -> list[Kind]:
+def _living[Kind](kind: type[Kind]) -> list[Kind]:
     """Return all objects of a kind by exact type, because ``__class__`` raises on a dead weak proxy."""
     return [it for it in gc.get_objects() if issubclass(type(it), kind)]
 

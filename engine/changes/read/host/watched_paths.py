@@ -53,7 +53,7 @@ class WatchedPaths:
             return self.reader.read(path)
         except PermissionError:
             self.denied.add(path)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             pass
         return None
 
@@ -93,5 +93,5 @@ def _is_directory(path: str) -> bool:
 def _signature(path: str) -> FileSignature:
     try:
         return signature_of(host_files.status(path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ()

@@ -3,7 +3,7 @@
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 from urllib.parse import quote
 
 from engine.checks.acceptance import Acceptance
@@ -56,10 +56,6 @@ class StoreConnection(Protocol):
         """Close the connection. This never fails."""
 
 
-ConnectionT = TypeVar("ConnectionT", bound=StoreConnection)
-ValueT = TypeVar("ValueT")
-
-
 class _Failure(NamedTuple):
     """A series of failed attempts to connect. A new process or password starts a new series."""
 
@@ -74,7 +70,7 @@ class _Baselines(NamedTuple):
     network_ms: float | None = None
 
 
-class PacedReading(Generic[ValueT]):
+class PacedReading[ValueT]:
     """The last result of an expensive reading, which is repeated less often than the cheap ones."""
 
     def __init__(self, initial: ValueT, interval_ms: int, deep_interval_ms: int) -> None:
@@ -105,7 +101,7 @@ class PacedReading(Generic[ValueT]):
         self._read_ms = None
 
 
-class StoreCollector(Collector, Generic[ConnectionT]):
+class StoreCollector[ConnectionT: StoreConnection](Collector):
     """A collector that keeps one connection open, so that it can read a store that has run out of connections."""
 
     type: StoreType

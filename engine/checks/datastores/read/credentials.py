@@ -61,7 +61,7 @@ def _read_account(
     try:
         data = read_bounded_bytes(account_file(directory, service), MAX_FILE_BYTES, "delete it")
         account = msgspec.json.decode(data, type=StoredAccount)
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return None
     take_password(account.password)
     return msgspec.structs.replace(account, password="")

@@ -27,7 +27,7 @@ MAX_COUNTED_FAILURES = 2
 MAX_RECORDS = 8
 MAX_REASON_CHARS = 200
 _LOCKS: defaultdict[Path, threading.RLock] = defaultdict(threading.RLock)
-_UNSAVED: dict[Path, list["Rejection"]] = {}
+_UNSAVED: dict[Path, list[Rejection]] = {}
 """The records that no directory could take, as in a read-only container."""
 
 
@@ -38,7 +38,7 @@ class Attempt(NamedTuple):
     is_socket: bool
 
     @classmethod
-    def of(cls, address: str, user: str, password: str, *, is_socket: bool) -> "Attempt":
+    def of(cls, address: str, user: str, password: str, *, is_socket: bool) -> Attempt:
         # The digest shows a new password, but is too short to reveal one.
         digest = hashlib.sha256(password.encode(errors="replace")).hexdigest()[:4]
         return cls(f"{user}@{address}#{digest}", is_socket)
@@ -122,5 +122,5 @@ def _stored_in(file: Path) -> list[Rejection]:
     try:
         data = read_bounded_bytes(file, MAX_FILE_BYTES, "delete it")
         return msgspec.json.decode(data, type=list[Rejection])
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return []

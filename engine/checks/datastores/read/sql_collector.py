@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from engine.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
 from engine.checks.datastores.database import DatabaseHistory
 from engine.checks.datastores.read.access import StoreAccess
-from engine.checks.datastores.read.base import ConnectionT, StoreCollector
+from engine.checks.datastores.read.base import StoreCollector, StoreConnection
 from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import DatastoreConfig
@@ -22,7 +22,7 @@ CACHE_S = 0.11
 """InnoDB refreshes its list of transactions only if nobody has read it for 0.1 s."""
 
 
-class SqlCollector(StoreCollector[ConnectionT]):
+class SqlCollector[ConnectionT: StoreConnection](StoreCollector[ConnectionT]):
     """A collector that can also stop sessions. A full server would refuse a second connection."""
 
     def __init__(self, service: str, config: DatastoreConfig, credentials_dir: Path | None) -> None:

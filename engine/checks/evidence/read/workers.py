@@ -197,7 +197,7 @@ def _awaited_socket(pid: int, thread: str) -> int:
         # A read with a timeout polls one descriptor, whose number is the first field of the argument.
         try:
             descriptor = _number_at(pid, descriptor)
-        except (OSError, OverflowError):
+        except OSError, OverflowError:
             return 0
     elif call[0] not in _ON_DESCRIPTOR:
         return 0

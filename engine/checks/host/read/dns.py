@@ -66,7 +66,7 @@ class DnsCollector(Collector):
                     lookups += run.result()
                 except PermissionError:
                     denied.append(service.name)
-                except (FileNotFoundError, ProcessLookupError):
+                except FileNotFoundError, ProcessLookupError:
                     continue  # The process has exited.
         found = self._evaluator.evaluate(
             lookups,

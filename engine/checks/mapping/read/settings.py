@@ -58,7 +58,7 @@ def read_own_sockets(pid: int, service: str) -> frozenset[Address]:
     try:
         directory = read_link(proc_path(pid, "cwd"))
         found = ConfigFiles(Path(root_of(pid))).find(f"{SETTINGS_DIRECTORY}/{service}/*.*")
-    except (OSError, Malformed):
+    except OSError, Malformed:
         return frozenset()
     # A subdirectory may hold files that are only available, such as those of disabled modules.
     own = f"{SETTINGS_DIRECTORY}/{service}"

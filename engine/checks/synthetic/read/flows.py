@@ -1,7 +1,7 @@
 """The collector that runs one multi-step flow."""
 
 import hashlib
-import ssl  # noqa: TC003
+import ssl
 import time
 from contextlib import suppress
 from pathlib import Path

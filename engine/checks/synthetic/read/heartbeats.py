@@ -46,7 +46,7 @@ def load_pings(state_dir: Path) -> StoredPings:
     try:
         data = read_bounded_bytes(state_dir / STATE_FILE, MAX_STATE_BYTES, "delete it")
         return msgspec.json.decode(data, type=StoredPings)
-    except (OSError, Malformed, msgspec.DecodeError):
+    except OSError, Malformed, msgspec.DecodeError:
         return StoredPings()
 
 
@@ -243,7 +243,7 @@ def _has_size(path: str, min_bytes: int) -> bool:
                 return True
         except PermissionError:
             denied = denied or str(entry)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             continue  # The job has replaced it.
     if denied:
         raise CheckUnavailableError(

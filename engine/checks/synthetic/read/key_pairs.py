@@ -40,7 +40,7 @@ def find_mismatches(
             return missing
         texts = ((path, _read(pid, path)) for path in config.tls_files)
         keys = {path: public_keys_in(text) for path, text in texts if "PRIVATE KEY" in text}
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ()
     wanted = {path: public_key_of(it) for path, it in leaves.items()}
     if not all(keys.values()) or None in wanted.values():

@@ -112,10 +112,8 @@ def _exchange(endpoint: TlsEndpoint, *, verify: bool) -> tuple[str, str]:
             _announced(plain, endpoint), server_hostname=endpoint.server_name or None
         ) as link,
     ):
-        # These methods have public wrappers only from Python 3.13 on.
-        inner = link._sslobj  # type: ignore[attr-defined]  # noqa: SLF001
-        chain = (inner.get_verified_chain() if verify else inner.get_unverified_chain()) or ()
-        pem = "".join(it.public_bytes() for it in chain[:MAX_CHAIN])
+        chain = link.get_verified_chain() if verify else link.get_unverified_chain()
+        pem = "".join(map(ssl.DER_cert_to_PEM_cert, chain[:MAX_CHAIN]))
         peer = link.getpeername()[0]
         with suppress(OSError):
             link.settimeout(0.2)
@@ -163,7 +161,7 @@ def parse_certificates(pem: bytes) -> list[Certificate]:
             )
             for it in x509.load_pem_x509_certificates(pem)
         ]
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         return []
 
 

@@ -2,6 +2,7 @@
 
 import re
 import stat
+from collections.abc import Hashable
 from contextlib import suppress
 from functools import lru_cache
 
@@ -13,7 +14,7 @@ from engine.checks.traffic.read.worker import LOG_PARSER
 from engine.host.confined import WorkerError
 from engine.host.files import status as file_status
 from engine.host.held_file import HeldFile
-from engine.host.readings import Host, current_host
+from engine.host.readings import current_host
 
 MAX_READ_BYTES = 8 << 20
 """Bytes read from one file in one run. Older new lines are skipped, and their number is estimated."""
@@ -130,11 +131,11 @@ def is_access_log(file: WrittenFile) -> bool:
         OSError: The file cannot be read or parsed.
     """
     status = file_status(file.link)
-    return _has_access_line(file, (current_host(), status.st_size, status.st_ctime_ns))
+    return _has_access_line(file, current_host(), status.st_size, status.st_ctime_ns)
 
 
 @lru_cache(maxsize=MAX_SNIFFED_FILES)
-def _has_access_line(file: WrittenFile, _version: tuple[Host, int, int]) -> bool:
+def _has_access_line(file: WrittenFile, *_version: Hashable) -> bool:
     opened = OpenFile(file)
     try:
         lines = opened.read(SNIFF_BYTES)[0]

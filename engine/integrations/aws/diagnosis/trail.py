@@ -28,7 +28,7 @@ class Trail(NamedTuple):
     """The resources on the way, the outermost first."""
     origin: Origin | None = None
 
-    def behind(self, key: Key, *steps: Step) -> "Trail":
+    def behind(self, key: Key, *steps: Step) -> Trail:
         """Return this trail as it continues from the resource ``key``."""
         return Trail((*steps, *self.steps), tuple(dict.fromkeys((key, *self.keys))), self.origin)
 

@@ -100,7 +100,7 @@ def _lambda_error(message: str) -> str:
     """Return the error in an event of Lambda's JSON log format, or an empty string."""
     try:
         event = json.loads(message)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return ""
     match event:
         case {"type": "platform.report" | "platform.initReport", "record": {"status": str(status)}}:

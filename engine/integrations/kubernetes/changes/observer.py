@@ -4,7 +4,7 @@ import asyncio
 import re
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from engine.changes.observer import ChangeOwner, Observer, Part, PartsReading
 from engine.checks.collector import CheckContext, CheckUnavailableError
@@ -52,7 +52,6 @@ _USED_KINDS = {
 }
 _FORBIDDEN = re.compile(r'cannot (?:list|get) resource "([a-z]{1,60})"')
 _PERMISSIONS = f"{COMMAND} connect --print-permissions"
-_Result = TypeVar("_Result")
 
 
 class NamespaceObserver(Observer):
@@ -252,7 +251,9 @@ class _NamespaceQuery:
             )
         return found
 
-    def _shared(self, key: object, query: Callable[[], Awaitable[_Result]]) -> Awaitable[_Result]:
+    def _shared[Result](
+        self, key: object, query: Callable[[], Awaitable[Result]]
+    ) -> Awaitable[Result]:
         if key not in self._queries:
             self._queries[key] = asyncio.ensure_future(query())
         return self._queries[key]

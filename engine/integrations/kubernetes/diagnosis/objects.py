@@ -114,7 +114,7 @@ class KubernetesObject(msgspec.Struct, frozen=True, rename="camel", dict=True):
             # Keep only the labels, because the template's metadata also has a null timestamp.
             labels = (told.get("metadata") or {}).get("labels") or {}
             return msgspec.convert({**told, "metadata": {"labels": labels}}, Pod)
-        except (msgspec.ValidationError, AttributeError):
+        except msgspec.ValidationError, AttributeError:
             return Pod(Metadata())
 
     @cached_property
@@ -176,7 +176,7 @@ def parse_objects(printed: Iterable[str]) -> NamespaceObjects:
     for text in printed:
         try:
             items += msgspec.json.decode(text, type=_RawObjectList).items
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             dropped += 1
     found: dict[str, list[Any]] = {"pods": [], "events": [], "others": []}
     dropped += max(0, len(items) - MAX_OBJECTS)
@@ -186,7 +186,7 @@ def parse_objects(printed: Iterable[str]) -> NamespaceObjects:
             kind = msgspec.json.decode(raw, type=_Kind).kind
             field, of = _READ.get(kind, ("others", KubernetesObject))
             found[field].append(msgspec.json.decode(raw, type=of))
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             dropped += (
                 kind in _KNOWN
             )  # Other kinds may have any structure, so they are not counted.

@@ -110,7 +110,7 @@ class WorkloadStatus(msgspec.Struct, frozen=True, rename="camel"):
     updated_replicas: int = 0
     conditions: tuple["Condition", ...] = ()
 
-    def condition(self, kind: str) -> "Condition | None":
+    def condition(self, kind: str) -> Condition | None:
         """Return the condition of type ``kind``, such as ``Progressing`` or ``Available``, or None."""
         return next((it for it in self.conditions if it.type == kind), None)
 

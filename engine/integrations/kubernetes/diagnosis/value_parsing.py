@@ -40,7 +40,7 @@ def has_valid_syntax(name: str, text: str) -> bool:
 def _is_json(text: str) -> bool:
     try:
         msgspec.json.decode(text)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return False
     return True
 
@@ -54,6 +54,6 @@ def _is_yaml(text: str) -> bool:
     try:
         for _ in yaml.parse(text, quick):
             pass
-    except (yaml.YAMLError, RecursionError):
+    except yaml.YAMLError, RecursionError:
         return False
     return True

@@ -20,6 +20,7 @@ import msgspec
 
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
+from engine.core.process.reaping import reap
 from engine.integrations.kubernetes.resources import Resource
 from engine.integrations.kubernetes.watch.shared import SharedWorkers
 from engine.platforms import tools
@@ -136,7 +137,7 @@ class ClusterApi:
                 # Kill the whole group, because kubectl may be a wrapper script.
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
-                await process.wait()
+                await reap(process)
 
     async def _wait_until_listening(
         self, output: asyncio.StreamReader, ended: asyncio.Task[None]

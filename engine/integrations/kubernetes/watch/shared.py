@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Generator, Hashable
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 __all__ = ["SharedWorkers"]
 
@@ -20,18 +20,15 @@ class Worker(Protocol):
         ...
 
 
-W = TypeVar("W", bound=Worker)
-
-
 @dataclass
-class _Entry(Generic[W]):
+class _Entry[W: Worker]:
     worker: W
     task: asyncio.Task[None]
     users: int = 0
     ending: asyncio.TimerHandle | None = None
 
 
-class SharedWorkers(Generic[W]):
+class SharedWorkers[W: Worker]:
     """One running worker for each key that is in use."""
 
     def __init__(self) -> None:

@@ -4,6 +4,7 @@ A pooler such as PgBouncer gives the server's session to another client after ea
 Every setting is therefore local to the transaction of one statement.
 """
 
+import os
 import socket
 import ssl
 from collections.abc import Callable
@@ -76,10 +77,10 @@ class PostgresConnection:
             )
         except AttributeError:
             # This is how pg8000 fails if the server asks for SCRAM and there is no password.
-            opened.close()
+            _release(opened)
             raise AccessDeniedError(f"the role {login.user} needs a password") from None
         except self._errors as error:
-            opened.close()
+            _release(opened)
             raise _store_error(error) from None
 
     def query(self, statement: str, scrub: Scrub | None = None) -> list[list[Any]]:
@@ -131,6 +132,12 @@ class PostgresConnection:
         if self._connection is not None:
             with suppress(*self._errors):
                 self._connection.close()
+
+
+def _release(opened: socket.socket) -> None:
+    """Close the socket of a failed login. ``close`` would wait until pg8000's file is collected."""
+    if (descriptor := opened.detach()) >= 0:
+        os.close(descriptor)
 
 
 def _with_offered_tls(opened: socket.socket, host: str) -> socket.socket:

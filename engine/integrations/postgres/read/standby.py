@@ -104,7 +104,7 @@ def _accepts(host: str, port: str, user: str) -> bool | None:
             options = f"user\0{user}\0replication\0true\0\0".encode()
             opened.sendall(struct.pack("!II", 8 + len(options), _PROTOCOL) + options)
             response = opened.recv(1_024)
-    except (socket.gaierror, UnicodeError, OverflowError):
+    except socket.gaierror, UnicodeError, OverflowError:
         return None
     except OSError:
         return False

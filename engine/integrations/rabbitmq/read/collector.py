@@ -3,7 +3,7 @@
 import base64
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -54,8 +54,6 @@ NODE_PACE_S, COSTLY_PACE_S = (10.0, 20.0, 5.0), (20.0, 30.0, 15.0)
 MANY_QUEUES = 50
 DELETED_MS = 900_000
 """How long the consumers of a deleted queue are remembered."""
-
-ReplyT = TypeVar("ReplyT")
 
 
 class _Deliveries(msgspec.Struct):
@@ -180,7 +178,7 @@ class ManagementApi:
         self.login = login
         self.ping()
 
-    def get(self, path: str, reply: type[ReplyT]) -> ReplyT:
+    def get[ReplyT](self, path: str, reply: type[ReplyT]) -> ReplyT:
         """Request ``/api/PATH`` and decode the response. Redirects are not followed."""
         status, body = self._request(path)
         if status in (401, 403):

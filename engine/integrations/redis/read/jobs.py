@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -20,7 +20,6 @@ from engine.integrations.redis.read.connection import Command, RedisConnection
 MAX_WORKERS, MAX_FETCHED = 100, 2_000
 MAX_ENVELOPE_BYTES = 256 << 10
 """A larger message is not decoded, and so its job has no name."""
-T = TypeVar("T")
 
 
 class Registration(NamedTuple):
@@ -205,7 +204,7 @@ def _text(value: bytes | None) -> str:
     return (value or b"").decode(errors="replace")
 
 
-def _decoded(raw: bytes | None, kind: type[T]) -> T | None:
+def _decoded[T](raw: bytes | None, kind: type[T]) -> T | None:
     if raw and len(raw) <= MAX_ENVELOPE_BYTES:
         with suppress(msgspec.DecodeError, RecursionError, UnicodeError):
             return msgspec.json.decode(raw, type=kind)

@@ -3,7 +3,7 @@
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from typing import ClassVar, NamedTuple, TypeVar
+from typing import ClassVar, NamedTuple
 
 from engine.checks.model import Check, CheckFinding
 from engine.core.integrations import ExtensionPoint
@@ -12,8 +12,6 @@ from engine.telemetry.promql.answers import Labels, Sample
 from engine.telemetry.promql.inventory import Inventory
 from engine.telemetry.promql.naming import ServiceNamer
 from engine.telemetry.promql.syntax import WINDOW, selector, tagged
-
-_Key = TypeVar("_Key", bound=Hashable)
 
 
 class FleetView(NamedTuple):
@@ -100,11 +98,11 @@ def either(*parts: str) -> str:
     return formula("{}", " or ".join(filter(None, parts)))
 
 
-def readings_by(
-    samples: Iterable[Sample], key: Callable[[Labels], _Key]
-) -> dict[_Key, ObjectReading]:
+def readings_by[Key: Hashable](
+    samples: Iterable[Sample], key: Callable[[Labels], Key]
+) -> dict[Key, ObjectReading]:
     """Group samples by object. If an object has a signal twice, the larger value is kept."""
-    found = defaultdict[_Key, ObjectReading](lambda: ObjectReading({}, {}))
+    found = defaultdict[Key, ObjectReading](lambda: ObjectReading({}, {}))
     for row, value in samples:
         reading, signal = found[key(row)], row.get("signal", "")
         reading.labels.update(row)

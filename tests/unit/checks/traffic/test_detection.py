@@ -43,7 +43,7 @@ class Site:
         self.result = CollectorResult()
         self.accepted = frozenset[Acceptance]()
 
-    def restart_monitor(self, state_dir: Path) -> "Site":
+    def restart_monitor(self, state_dir: Path) -> Site:
         self.collector.close()
         self.stream = AccessLogStream("proxy", "docker logs proxy")
         inputs = TrafficInputs([self.stream], slo_ms=500)
@@ -73,7 +73,7 @@ class Site:
         self.result = self.collector.collect(context)
         return [it for it in self.result.findings if it.severity > FindingSeverity.INFO]
 
-    def stays_quiet(self, seconds: int, fault: Fault | None = None) -> "Site":
+    def stays_quiet(self, seconds: int, fault: Fault | None = None) -> Site:
         for _ in range(seconds):
             assert self.second(fault) == []
         return self

@@ -18,7 +18,7 @@ LISTENER = (
 )
 
 
-def listener(stdin: int) -> "subprocess.Popen[bytes]":
+def listener(stdin: int) -> subprocess.Popen[bytes]:
     process = subprocess.Popen(
         [sys.executable, "-c", LISTENER], cwd=CODE_ROOT, stdin=stdin, stdout=subprocess.PIPE
     )

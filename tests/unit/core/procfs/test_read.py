@@ -148,7 +148,7 @@ def test_a_real_listener_and_its_client_are_found(bound: str, host: str) -> None
             family=socket.AF_INET6 if is_ipv6 else socket.AF_INET,
             dualstack_ipv6=is_ipv6,
         )
-    except (OSError, ValueError):
+    except OSError, ValueError:
         pytest.skip(f"this machine cannot listen on {bound}")
     address = (host, server.getsockname()[1])
     with server, socket.create_connection(address) as client:

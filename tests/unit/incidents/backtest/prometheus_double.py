@@ -110,7 +110,7 @@ class Double:
 def _time(given: dict[str, str], name: str) -> float:
     try:
         return float(given[name])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         why = (
             f'invalid parameter "{name}": cannot parse {given.get(name, "")!r} to a valid timestamp'
         )

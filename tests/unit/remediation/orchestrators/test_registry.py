@@ -1,6 +1,7 @@
 """Each orchestrator's directory has all the modules and functions that the registry needs."""
 
 import inspect
+from annotationlib import Format
 from importlib import import_module
 from typing import get_args
 
@@ -63,8 +64,10 @@ def test_each_orchestrators_functions_match_the_registrys_signatures(
     for part, functions in _parts(kind).items():
         for function in functions:
             module = import_module(f"engine.integrations.{_folder(kind)}.{part}")
-            has = inspect.signature(getattr(module, function))
-            wanted = inspect.signature(getattr(protocols[part], function))
+            has = inspect.signature(getattr(module, function), annotation_format=Format.STRING)
+            wanted = inspect.signature(
+                getattr(protocols[part], function), annotation_format=Format.STRING
+            )
             # Further parameters must be optional, because the registry does not pass them.
             required = [it for it in list(wanted.parameters.values())[1:] if it.default is not ...]
             named = {it.name: it for it in required if it.kind is it.KEYWORD_ONLY}

@@ -161,7 +161,7 @@ def test_a_killed_undo_of_files_is_finished_or_reversed(root, tmp_path, seed):
     saved = list(map(write, paths))
     (root / "second-name").hardlink_to(paths[0])
     earlier, plan = snapshot(root), UndoPlan(tmp_path)
-    for change in filter(any, map(PartChange, map(write, paths), saved)):
+    for change in filter(any, map(PartChange, map(write, paths), saved, strict=False)):
         FileRestore(change).plan(plan)
 
     assert_survives_kills(root, tmp_path, plan, random, lambda: snapshot(root))

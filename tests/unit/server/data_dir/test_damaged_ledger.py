@@ -95,7 +95,7 @@ def test_a_failed_write_leaves_a_backup_that_restores(
             disk.fail(fault, after)
             try:
                 back_up(run, backup, MADE_MS + after, silent)
-            except (Malformed, OSError):
+            except Malformed, OSError:
                 assert backup.read_bytes() == good
             good = backup.read_bytes()
             assert list(backup.parent.iterdir()) == [backup]

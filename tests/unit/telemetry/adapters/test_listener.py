@@ -12,11 +12,11 @@ import pytest
 import pytest_asyncio
 from google.rpc import status_pb2
 from opentelemetry.exporter.otlp.proto.http import Compression
-from opentelemetry.exporter.otlp.proto.http._log_exporter import OTLPLogExporter
+from opentelemetry.exporter.otlp.proto.http.log_exporter import OTLPLogExporter
 from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
-from opentelemetry.sdk._logs import LoggerProvider
-from opentelemetry.sdk._logs.export import BatchLogRecordProcessor
+from opentelemetry.sdk.logs import LoggerProvider
+from opentelemetry.sdk.logs.export import BatchLogRecordProcessor
 from opentelemetry.sdk.metrics import MeterProvider
 from opentelemetry.sdk.metrics.export import PeriodicExportingMetricReader
 from opentelemetry.sdk.resources import Resource
@@ -35,7 +35,7 @@ from engine.telemetry.service_names import ServiceNames
 from tests.until import until
 
 if TYPE_CHECKING:
-    from opentelemetry._logs import LogRecord as SdkLog
+    from opentelemetry.logs import LogRecord as SdkLog
 
 TOKEN = "t" * 43
 ME = Resource.create({"service.name": "orders"})
@@ -109,8 +109,8 @@ async def test_metrics_of_the_real_sdk_arrive(opened: Open) -> None:
 
 async def test_logs_of_the_real_sdk_arrive(opened: Open) -> None:
     def work() -> None:
-        from opentelemetry._logs import LogRecord as SdkRecord
-        from opentelemetry._logs import SeverityNumber
+        from opentelemetry.logs import LogRecord as SdkRecord
+        from opentelemetry.logs import SeverityNumber
 
         provider = LoggerProvider(resource=ME)
         exporter = OTLPLogExporter(f"{opened.url}/v1/logs", headers=opened.headers)
