@@ -32,6 +32,7 @@ from engine.backtest.responses import (
 from engine.backtest.workload_history import LostNodeChecks, workload_events_query
 from engine.core.codec import Malformed
 from engine.core.io.bounded_json import JsonLimitExceeded
+from engine.core.net.http_session import http_session
 from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, requires_tenant
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
 from engine.telemetry.context import ChangeEvent
@@ -222,7 +223,7 @@ async def download_history(
         Malformed: The server is unusable or has no data in that time range.
     """
     timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
-    async with aiohttp.ClientSession(timeout=timeout, headers=headers_of(server)) as session:
+    async with http_session(timeout=timeout, headers=headers_of(server)) as session:
         asking = _RateLimitedClient(server, session)
         inventory = await _list_metrics(asking, server.url, span)
         span, sample_s = await _available_range(
@@ -326,7 +327,7 @@ async def _call_graph(
     for promql, caller, callee in questions.calls_queries(reading.inventory.names):
         try:
             found = [it.metric for it in await asking.at(promql, at_s)]
-        except (QueryTooLargeError, JsonLimitExceeded):
+        except QueryTooLargeError, JsonLimitExceeded:
             unanswered["the call graph"] = None
             continue
         calls |= {(name(it.get(caller, "")), name(it.get(callee, ""))) for it in found}
@@ -362,7 +363,7 @@ async def _fetch_single_series(
     try:
         body = await asking.over(promql, stretch, step_s)
         return [value for series in series_in(body) for value in series.values]
-    except (QueryTooLargeError, JsonLimitExceeded):
+    except QueryTooLargeError, JsonLimitExceeded:
         parts = split_in_half(stretch, step_s)
         if parts is None:
             raise
@@ -412,7 +413,7 @@ async def _ensure_cached(
         try:
             body = await asking.over(asked.promql, stretch, step_s)
             series_in(body)
-        except (QueryTooLargeError, JsonLimitExceeded):
+        except QueryTooLargeError, JsonLimitExceeded:
             body = IN_HALVES if split_in_half(stretch, step_s) else LEFT_OUT
         except QueryRejectedError:
             body = LEFT_OUT

@@ -6,10 +6,9 @@ The checks do not generate any text.
 import asyncio
 from collections.abc import Iterator
 
-import aiohttp
-
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.core.codec import Malformed
+from engine.core.net.http_session import http_session
 from engine.llm.credentials import read_key
 from engine.llm.model_selection import create_model_clients, priced_models
 from engine.llm.prices import KNOWLEDGE_BASE, price_of
@@ -46,7 +45,7 @@ def _check_search_models(models: LlmConfig) -> Iterator[DoctorFinding]:
 
 
 async def _check_chat_models(models: LlmConfig) -> list[DoctorFinding]:
-    async with aiohttp.ClientSession() as session:
+    async with http_session() as session:
         offers, why = await priced_models(models, create_model_clients(models, session))
     found = [
         DoctorFinding(

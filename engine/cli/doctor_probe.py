@@ -5,6 +5,7 @@ import aiohttp
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.config.loader import ProbeConfig
 from engine.core.installation import COMMAND
+from engine.core.net.http_session import http_session
 from engine.core.redaction import redact
 from engine.telemetry.adapters.health_probe import probe
 from engine.telemetry.adapters.health_tls import Trust
@@ -16,7 +17,7 @@ async def examine_probe(settings: ProbeConfig) -> DoctorFinding:
     """Request the synthetic probe's URL once, as the agents do, and report the result and any redirect."""
     trust = Trust(settings.ca_file, settings.verify_tls)
     timeout = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_MS / 1_000)
-    async with aiohttp.ClientSession(timeout=timeout) as session:
+    async with http_session(timeout=timeout) as session:
         said = await probe(session, settings.url, settings.host or "", trust, settings.expect)
     route = (
         f"{settings.url} redirects to {said.redirected_to}" if said.redirected_to else settings.url

@@ -170,6 +170,7 @@ async def _prometheus(server: PrometheusConfig) -> DoctorFinding:
     """Check that the Prometheus ``server`` answers a test query, using the agents' credentials."""
     import aiohttp
 
+    from engine.core.net.http_session import http_session
     from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, refusal_reason
 
     url = server.url
@@ -177,7 +178,7 @@ async def _prometheus(server: PrometheusConfig) -> DoctorFinding:
     try:
         timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S)
         async with (
-            aiohttp.ClientSession(timeout=timeout, headers=headers_of(server)) as session,
+            http_session(timeout=timeout, headers=headers_of(server)) as session,
             session.post(query_url, data={"query": "1"}, allow_redirects=False) as response,
         ):
             if response.status == 200:

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
-import aiohttp
 import msgspec
 
 from engine.cli import CommandError
@@ -25,6 +24,7 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.toml_files import read_toml
+from engine.core.net.http_session import http_session
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import AgentId, CommandId, RoleGranted
@@ -268,7 +268,7 @@ async def _test(orders: NotifierProcessConfig, only: str) -> int:
     system, good, tried = SystemClock(), True, False
     await AWS_SECRETS.prefetch(*SECRET_VARIABLES)
     secrets = ReferencedSecrets(tell.secrets)
-    async with aiohttp.ClientSession() as session:
+    async with http_session() as session:
         for crew in build_channels(tell, secrets, session, system, handover=handover):
             if only and crew.member.name.split()[0] != only:
                 continue

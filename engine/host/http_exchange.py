@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from http.client import HTTPException, HTTPResponse
 from typing import NamedTuple
 
+from engine.core.net.tls_client import verifying_context
 from engine.host.http_messages import ExchangeFault, PageReply
 from engine.host.sockets import Endpoint, open_socket
 
@@ -88,7 +89,7 @@ def _read_body(
             body += part
             if len(body) >= limit:
                 return bytes(body), None
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         is_broken = is_framed
     if time.monotonic() >= deadline_s:
         return bytes(body), ExchangeFault.STALLED if must_end else None
@@ -119,9 +120,7 @@ def client_context(ca_file: str = "", *, verify: bool) -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         return context
-    context = ssl.create_default_context()
-    # Python 3.13 rejects certificates without key identifiers. Browsers accept them.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context = verifying_context()
     if ca_file:
         context.load_verify_locations(ca_file)
     return context

@@ -4,6 +4,8 @@ from collections.abc import Callable, Mapping
 
 import aiohttp
 
+from engine.core.net.tls_client import system_context
+
 MAX_CONNECTIONS = 100
 
 
@@ -32,7 +34,9 @@ def create_session(
         return await send(request)
 
     return aiohttp.ClientSession(
-        connector=aiohttp.TCPConnector(force_close=not keeps_connections, limit=MAX_CONNECTIONS),
+        connector=aiohttp.TCPConnector(
+            ssl=system_context(), force_close=not keeps_connections, limit=MAX_CONNECTIONS
+        ),
         timeout=aiohttp.ClientTimeout(total=timeout[0], sock_connect=timeout[1]),
         headers=headers,
         # Without "unsafe", a site that is requested by its address could set no cookie.

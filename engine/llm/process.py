@@ -4,10 +4,9 @@ import asyncio
 import random
 from contextlib import closing
 
-import aiohttp
-
 from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import SystemClock
+from engine.core.net.http_session import http_session
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import init_locked_process
 from engine.llm.budget import LlmCostStore, cost_store_path
@@ -33,7 +32,7 @@ async def run_llm_worker(paths: DataPaths) -> None:
         AWS_SECRETS.add_from_file(paths.settings, [models.key_variable])
         await AWS_SECRETS.prefetch(models.key_variable)
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
-        async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as tasks:
+        async with http_session() as session, asyncio.TaskGroup() as tasks:
             there = create_model_clients(models, session)
             harness = HarnessRouting(models)
             clock = SystemClock()

@@ -86,6 +86,11 @@ async def send_http_request(
             return ChannelHttpResponse(
                 response.status, data, parse_retry_after(response.headers.get("Retry-After", ""))
             )
+    except aiohttp.ClientConnectorCertificateError as error:
+        why = getattr(error.certificate_error, "verify_message", "it is invalid")
+        raise DeliveryError(f"the server's certificate was rejected ({why})") from None
+    except aiohttp.ClientConnectorSSLError:
+        raise DeliveryError("the TLS handshake failed") from None
     except aiohttp.ClientConnectorError as error:
         # The library's error message contains the full URL, which may be a secret.
         why = errno.errorcode.get(error.os_error.errno or 0, type(error).__name__)

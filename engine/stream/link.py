@@ -18,6 +18,7 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.net.access import is_loopback
 from engine.core.net.certificates import pinned_ssl_context
+from engine.core.net.tls_client import verifying_context
 from engine.stream.connection import (
     MAX_DELAY_S,
     Connected,
@@ -319,7 +320,7 @@ def _ssl_context(target: ConnectionTarget) -> ssl.SSLContext | None:
         return None
     try:
         if not target.pinned:
-            return ssl.create_default_context(cafile=target.authority)
+            return verifying_context(target.authority)
         return pinned_ssl_context(target.pinned)
     except (OSError, ValueError) as error:  # An ssl.SSLError is an OSError.
         where = target.authority or "the pinned certificate"

@@ -18,6 +18,7 @@ ACTIVE = re.compile(
     r"socket\.(socket|create_connection|getaddrinfo|gethostby\w+)|aiohttp\.(ClientSession|request)"
     r"|asyncio\.(open_connection|create_subprocess_\w+)|urllib\.request\.(urlopen|build_opener)"
     r"|os\.(system|popen|fork|exec\w+|\w*spawn\w*)|engine\.host\.(as_user\.run_as|http_exchange\.exchange)"
+    r"|engine\.core\.net\.http_session\.http_session"
 )
 EXEMPT = {
     "engine/telemetry/log_commands.py": "It follows a log with the service manager's own tool.",

@@ -9,6 +9,7 @@ from urllib.parse import quote, urlencode
 from urllib.request import Request, urlopen
 
 from engine.changes.revert.forges import GITHUB, Forge, RevertError
+from engine.core.net.tls_client import system_context
 
 TIMEOUT_S = 30
 MAX_RESPONSE_BYTES = 4 << 20
@@ -39,7 +40,7 @@ def open_pull_request(forge: Forge, branch: str, base: str, title: str, body: st
         error.close()
     except (OSError, HTTPException) as error:
         reason = f"{forge.kind} cannot be reached: {error}"
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         reason = f"the answer of {forge.api_url} cannot be understood"
     raise RevertError(f"{reason}. The branch {branch} is pushed; open the pull request from it")
 
@@ -50,5 +51,5 @@ def _call(forge: Forge, url: str, body: object = None) -> Any:  # noqa: ANN401 -
     data = None if body is None else json.dumps(body).encode()
     request = Request(url, data, {"Content-Type": "application/json"})  # noqa: S310 - Checked above.
     request.add_unredirected_header("Authorization", f"Bearer {forge.token}")
-    with urlopen(request, timeout=TIMEOUT_S) as response:  # noqa: S310
+    with urlopen(request, timeout=TIMEOUT_S, context=system_context()) as response:  # noqa: S310
         return json.loads(response.read(MAX_RESPONSE_BYTES))

@@ -13,8 +13,10 @@ import msgspec
 from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.codec import Malformed
 from engine.core.io.http_body import read_up_to
+from engine.core.net.http_session import http_session
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import normal_priority_hook
+from engine.core.process.reaping import reap
 from engine.core.process.supervisor import end
 from engine.core.redaction import redact_example
 from engine.llm.mcp import messages
@@ -152,6 +154,7 @@ async def _child(
         yield StdioTransport(child.stdout, child.stdin)
     finally:
         await end(child)
+        await reap(child)
 
 
 # --- HTTP -----------------------------------------------------------------------------------------
@@ -283,7 +286,7 @@ async def open_http_transport(url: str, token_variable: str) -> AsyncGenerator[M
         if not token:
             raise Malformed(f"the variable {token_variable} is empty; set it to the server's token")
         headers["Authorization"] = f"Bearer {token}"
-    async with aiohttp.ClientSession(
+    async with http_session(
         headers=headers, read_bufsize=messages.MAX_BYTES, cookie_jar=aiohttp.DummyCookieJar()
     ) as session:
         wire = StreamableHttpTransport(session, url)

@@ -7,11 +7,11 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
 
-import aiohttp
 import msgspec
 
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.clock import Clock
+from engine.core.net.http_session import http_session
 from engine.notify.channel import Channel, DeliveryError, Notification
 from engine.notify.channels.command import deliver_to_command
 from engine.notify.http import send_http_request
@@ -56,7 +56,7 @@ class _HandoverChannel:
 async def _post(url: str, within_s: float, body: bytes) -> None:
     headers = {"Content-Type": "application/json"}
     # Use a new session each time, so that no cookies or connections are reused.
-    async with aiohttp.ClientSession() as session:
+    async with http_session() as session:
         post = partial(send_http_request, session, "POST", url, headers=headers, body=body)
         answer = await post(within_s=within_s, status_only=True, as_written=True)
     if not 200 <= answer.status < 300:

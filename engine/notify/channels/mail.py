@@ -14,6 +14,7 @@ from email.message import EmailMessage
 from email.utils import format_datetime, localtime
 
 from engine.core.codec import Malformed
+from engine.core.net.tls_client import verifying_context
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.delivery import DeliveryAction
 from engine.notify.message import as_text, lines_of, to_plain_line
@@ -180,7 +181,7 @@ class EmailChannel:
 
     def _connect(self) -> smtplib.SMTP:
         host, _, port = self._smtp.server.rpartition(":")
-        trust = ssl.create_default_context(cafile=self._smtp.authority or None)
+        trust = verifying_context(self._smtp.authority or None)
         # Pass the host name explicitly, because smtplib's default needs a DNS lookup, which can be
         # slow.
         me = socket.gethostname() or "localhost"

@@ -15,6 +15,7 @@ from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import read_toml
+from engine.core.net.http_session import http_session
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Signer
 from engine.notify.engine_status import EngineStatusReport
@@ -85,7 +86,7 @@ async def _run(folder: Path, create: Callable[..., Notifier], clock: Clock) -> N
     paths.make_private(paths.teller)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
     with closing(open_journal(paths.teller_journal)) as journal:
-        async with aiohttp.ClientSession() as session:
+        async with http_session() as session:
             await create(paths, signer, journal, session, clock).run()
 
 

@@ -12,6 +12,7 @@ from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import PRIVATE, replace_file
+from engine.core.net.tls_client import system_context
 from engine.notify.engine_status import EngineStatusReport
 from engine.notify.settings import LOOPBACK
 from engine.server.external_monitor.connectivity import connectivity_targets, has_connectivity
@@ -103,7 +104,7 @@ class _ExternalMonitor:
         """Run a connectivity check whenever neither the site nor the swarm responds."""
         timeout = aiohttp.ClientTimeout(total=CONNECTIVITY_TIMEOUT_S)
         # Use new connections only. An open one may predate a network failure.
-        connector = aiohttp.TCPConnector(force_close=True)
+        connector = aiohttp.TCPConnector(ssl=system_context(), force_close=True)
         async with aiohttp.ClientSession(connector=connector, timeout=timeout) as session:
             while True:
                 if self._judge.is_in_doubt(self._now_ms(), self._link.heard_ms()):

@@ -14,6 +14,7 @@ import structlog
 from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import Malformed
+from engine.core.net.http_session import http_session
 from engine.core.paths import DataPaths
 from engine.core.process.child_config import read_child_config, write_child_config
 from engine.core.process.instance_lock import init_locked_process, lock_holder_pid
@@ -136,7 +137,7 @@ async def run_notifier(paths: DataPaths) -> None:
     clock = SystemClock()
     watch = EngineWatch(paths, clock)
     with closing(open_journal(paths.teller_journal)) as journal:
-        async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as tasks:
+        async with http_session() as session, asyncio.TaskGroup() as tasks:
             teller = Notifier(paths, orders, _load_key(paths), journal, session, clock, watch=watch)
             current_scheduler().allow_idle()
             running = tasks.create_task(teller.run())

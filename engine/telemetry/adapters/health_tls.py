@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.core.io.shared_files import granted
+from engine.core.net.tls_client import verifying_context
 from engine.telemetry import probe_failures
 
 # OpenSSL's X509_V_ERR_* codes.
@@ -41,7 +42,7 @@ class _DateCheck(ssl.SSLObject):
 
         try:
             certificate = x509.load_der_x509_certificate(self.getpeercert(binary_form=True) or b"")
-        except (ValueError, x509.InvalidVersion):
+        except ValueError, x509.InvalidVersion:
             raise ssl.SSLError("the server's certificate cannot be parsed") from None
         now = datetime.now(UTC)
         if not certificate.not_valid_before_utc <= now <= certificate.not_valid_after_utc:
@@ -70,9 +71,7 @@ def _context(trust: Trust, _modified_ns: int) -> ssl.SSLContext:
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         context.sslobject_class = _DateCheck
         return context
-    context = ssl.create_default_context()
-    # Python 3.13 rejects certificates without key identifiers. Browsers accept them.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context = verifying_context()
     if trust.ca_file:
         context.load_verify_locations(trust.ca_file)
     return context

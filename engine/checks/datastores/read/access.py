@@ -6,7 +6,6 @@ import socket
 import ssl
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -38,6 +37,7 @@ from engine.checks.datastores.settings import (
 )
 from engine.checks.datastores.store import Store
 from engine.core.installation import COMMAND
+from engine.core.net.tls_client import verifying_context
 from engine.host import clock, identity
 from engine.host.effects import LoginTest
 from engine.host.local import HOST, Endpoint
@@ -50,8 +50,6 @@ CLIENT_NAME = "incident-commander"
 """The name under which the monitor's connections appear in a store."""
 MAX_ENDPOINTS = 3
 _WILDCARDS = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - Not a listener.
-
-ConnectionT = TypeVar("ConnectionT")
 
 
 class StoreError(Exception):
@@ -241,9 +239,9 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         is_peer = admission is Admission.PEER and identity.own_uid() in peers
         return is_peer or admission is Admission.ANYBODY
 
-    def connect(
+    def connect[ConnectionT](
         self,
-        driver: Callable[["StoreAccess", Login], ConnectionT],
+        driver: Callable[[StoreAccess, Login], ConnectionT],
         logins: Sequence[Login] | None = None,
         *,
         is_other_database: bool = False,
@@ -274,8 +272,8 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             raise errors[0]
         raise AccessDeniedError(self._account_rejection() or "there is no monitoring account")
 
-    def _log_in_to_account(
-        self, driver: Callable[["StoreAccess", Login], ConnectionT], login: Login
+    def _log_in_to_account[ConnectionT](
+        self, driver: Callable[[StoreAccess, Login], ConnectionT], login: Login
     ) -> ConnectionT:
         with self.rejected_logins.lock:
             if earlier := self._rejection_of(login):
@@ -311,7 +309,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         if not self.config.tls or login.endpoint.path:
             return None
         try:
-            context = ssl.create_default_context(cafile=self.config.ca_file or None)
+            context = verifying_context(self.config.ca_file or None)
         except OSError as error:
             raise StoreError(f"ca_file {self.config.ca_file} cannot be read ({error})") from None
         if not self.config.verify_tls:
