@@ -68,6 +68,8 @@ IMAGES: Mapping[str, Callable[[], tuple[str, ...]]] = {
     "tunnel": _forwarder,
     # Image for EC2 instances. It has no entrypoint, so only the given command runs.
     "shell": lambda: (),
+    # The emulator starts it first in a task with several containers.
+    "pause": lambda: ("sleep", "infinity"),
 }
 """The local program for each image, keyed by the last part of the repository name."""
 
@@ -156,7 +158,7 @@ class ProcessContainer:
         content = self.log.read_bytes()
         return content if isinstance(tail, str) else b"".join(content.splitlines(True)[-tail:])
 
-    def exec_run(self, argv: list[str], *, demux: bool = False) -> "ContainerExecResult":
+    def exec_run(self, argv: list[str], *, demux: bool = False) -> ContainerExecResult:
         """Run a command in the container's directory and environment, and wait for it."""
         try:
             ran = subprocess.run(
@@ -270,6 +272,8 @@ class Launcher:
             # Override the token that the emulator generates, which it never checks.
             "AWS_CONTAINER_AUTHORIZATION_TOKEN": self._token,
         }
+        if "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI" in environment:
+            raise OSError("the task would request its credentials outside the emulator")
         proxy = self._folder.parent / PRODUCT_ENDPOINT_FILE
         if image_entrypoint(image) == _our_program() and proxy.exists():
             environment["AWS_ENDPOINT_URL"] = proxy.read_text(encoding="ascii")
@@ -307,7 +311,7 @@ class Launcher:
             raise DockerNotFound(f"no container {name}")
         return found
 
-    def list(self, **_: object) -> "list[ProcessContainer]":
+    def list(self, **_: object) -> list[ProcessContainer]:
         """Return all known containers."""
         with self._lock:
             return [*self._running.values()]
@@ -336,7 +340,7 @@ class Volumes:
     mount point is rewritten to the directory.
     """
 
-    def __init__(self, binds: "list[str]") -> None:
+    def __init__(self, binds: list[str]) -> None:
         """Parse ``binds``, which are in Docker's format: ``directory:mount point:rw``."""
         self._folders: list[tuple[str, str]] = []
         for bind in binds:

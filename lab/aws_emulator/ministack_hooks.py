@@ -145,7 +145,7 @@ def _regional_client(service: str, region: str) -> AwsClient:
         aws_secret_access_key="local",  # noqa: S106 - any word does
     )
 
-    def before_send(request: "AWSPreparedRequest", **_: object) -> "AWSResponse":
+    def before_send(request: AWSPreparedRequest, **_: object) -> AWSResponse:
         # The emulator registers some services under their signing name.
         status, headers, body = _call((service, client.meta.service_model.signing_name), request)
         return botocore.awsrequest.AWSResponse(request.url, status, headers, _Body(body))
@@ -162,9 +162,7 @@ def _session() -> AwsClient:
     return botocore.session.get_session()
 
 
-def _call(
-    names: tuple[str, str], request: "AWSPreparedRequest"
-) -> tuple[int, dict[str, str], bytes]:
+def _call(names: tuple[str, str], request: AWSPreparedRequest) -> tuple[int, dict[str, str], bytes]:
     """Pass a prepared botocore request to the emulator's handler and return the response.
 
     Raises:
@@ -222,7 +220,7 @@ class AwsJsonRequest:
         """The API operation, such as ``SendCommand``."""
         return self.headers.get("x-amz-target", "").rpartition(".")[2]
 
-    def with_data(self, data: dict[str, Any]) -> "AwsJsonRequest":
+    def with_data(self, data: dict[str, Any]) -> AwsJsonRequest:
         """Return a copy of the request with a different body."""
         return replace(self, data=data)
 
@@ -301,6 +299,23 @@ def require_token(token: str) -> None:
     app.app = with_token_auth(app.app, token)
     for module in (iam, imds, sts):
         setattr(module, "_gen_session_token", lambda: token)  # noqa: B010 - modules have no such type
+
+
+def serve_credentials_on_loopback() -> None:
+    """Give a task the emulator's own address for its credentials.
+
+    The emulator would route 169.254.170.2 through extra containers. Our tasks are processes of this
+    machine, whose requests to that address would leave it.
+    """
+    from ministack.services import ecs
+
+    original = ecs._register_metadata  # noqa: SLF001 - the only way in
+
+    def register_metadata(*arguments: object) -> object:
+        return original(*arguments[:-1], relative=False)
+
+    ecs._register_metadata = register_metadata  # noqa: SLF001
+    ecs._start_task_credentials = lambda *_: ""  # noqa: SLF001 - None would cancel the task
 
 
 def simulate_with_context() -> None:

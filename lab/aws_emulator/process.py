@@ -68,6 +68,7 @@ def main(folder: Path, port: int, name: str) -> None:
     from lab.aws_emulator.docker import install_docker
 
     ministack_hooks.require_token(token)
+    ministack_hooks.serve_credentials_on_loopback()
     ministack_hooks.simulate_with_context()
     provisioners.install()
     volumes.install(folder / "volumes")

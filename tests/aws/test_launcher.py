@@ -129,6 +129,12 @@ def test_a_crash_loop_keeps_a_bounded_number_of_containers(
     assert len(launcher.list()) <= kept + 1
 
 
+def test_a_task_that_would_request_its_credentials_elsewhere_does_not_start(tmp_path):
+    environment = {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/credentials/1"}
+    with pytest.raises(OSError, match="outside the emulator"):
+        Launcher(tmp_path, TaskAddresses(4566)).run("shell", ["true"], environment=environment)
+
+
 def test_a_missing_program_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="no-such-program"):
         Launcher(tmp_path, TaskAddresses(4566)).run("shell", ["no-such-program"])

@@ -1,5 +1,6 @@
 """The ministack internals that we patch exist, and every resource type we use has a handler."""
 
+import inspect
 import json
 from pathlib import Path
 
@@ -15,6 +16,8 @@ def test_the_private_ministack_attributes_that_we_use_exist() -> None:
     assert callable(app.app)
     assert {"create", "delete"} <= set(provisioners._RESOURCE_HANDLERS["AWS::SQS::Queue"])
     assert callable(ecs._docker_binds_from_taskdef)
+    assert callable(ecs._start_task_credentials)
+    assert list(inspect.signature(ecs._register_metadata).parameters)[-1] == "relative"
     assert callable(app.SERVICE_HANDLERS["ssm"])
 
 
