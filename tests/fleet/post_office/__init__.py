@@ -13,6 +13,7 @@ import sqlite3
 import subprocess
 import sys
 import threading
+import urllib.error
 import urllib.request
 from pathlib import Path
 
@@ -197,6 +198,9 @@ class PostOffice:
             try:
                 with urllib.request.urlopen(f"http://127.0.0.1:{self._ports}/parcel", timeout=2):
                     self.served.append(True)
+            except urllib.error.HTTPError as error:
+                error.close()
+                self.served.append(False)
             except OSError:
                 self.served.append(False)
 
