@@ -76,7 +76,9 @@ COVERAGE = {
         ),
         ServiceCoverage("service-quotas", EmulationDepth.ABSENT, "quotas are not emulated"),
         ServiceCoverage(
-            "application-autoscaling", EmulationDepth.ABSENT, "automatic scaling is not emulated"
+            "application-autoscaling",
+            EmulationDepth.REAL,
+            "a target's limits apply, but its policies do not",
         ),
     )
 }

@@ -109,6 +109,22 @@ def opensearchserverless(aws: RunningEmulator) -> bool:
     return bool(host) and addresses == {"127.0.0.1"}
 
 
+def application_autoscaling(aws):
+    """Probe whether a service is scaled up to the minimum of its scalable target."""
+    ecs, container = aws.client("ecs"), {"name": "c", "image": "shell", "command": ["true"]}
+    ecs.create_cluster(clusterName="c")
+    ecs.register_task_definition(family="f", containerDefinitions=[container])
+    ecs.create_service(cluster="c", serviceName="s", taskDefinition="f", desiredCount=0)
+    aws.client("application-autoscaling").register_scalable_target(
+        ServiceNamespace="ecs",
+        ResourceId="service/c/s",
+        ScalableDimension="ecs:service:DesiredCount",
+        MinCapacity=1,
+        MaxCapacity=1,
+    )
+    return ecs.describe_services(cluster="c", services=["s"])["services"][0]["desiredCount"] == 1
+
+
 def autoscaling(aws: RunningEmulator) -> bool:
     """Probe whether EC2 knows an instance of an Auto Scaling group."""
     client = aws.client("autoscaling")
@@ -163,9 +179,7 @@ PROBES: dict[str, Callable[[RunningEmulator], bool]] = {
     "autoscaling": autoscaling,
     "efs": efs,
     "service-quotas": absent("service-quotas", "list_services"),
-    "application-autoscaling": absent(
-        "application-autoscaling", "describe_scalable_targets", ServiceNamespace="ecs"
-    ),
+    "application-autoscaling": application_autoscaling,
 }
 ELSEWHERE = {
     "ecs": "test_launcher_in_emulator",

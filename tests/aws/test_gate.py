@@ -118,6 +118,9 @@ async def test_credentials_issued_by_the_emulator_are_accepted(tmp_path: Path):
         ecs.create_cluster(clusterName="one")
         ecs.register_task_definition(
             family="asks",
+            taskRoleArn=running.client("iam").create_role(
+                RoleName="asks", AssumeRolePolicyDocument="{}"
+            )["Role"]["Arn"],
             containerDefinitions=[
                 {
                     "name": "asks",

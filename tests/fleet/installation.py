@@ -32,6 +32,14 @@ INSTALL = (
     "from engine.cli.prompts import TerminalPrompter;"
     f"raise SystemExit(install_units(Path('{CONFIG}'), TerminalPrompter(take_defaults=True)))"
 )
+SYSTEM_CALLS = """
+import ctypes as _ctypes, os as _os
+_libc = _ctypes.CDLL(None)
+vars(_os).setdefault("pidfd_open", lambda pid, flags=0: _libc.syscall(434, pid, flags))
+vars(_os).setdefault("memfd_create", lambda name, flags: _libc.memfd_create(name.encode(), flags))
+vars(_os).setdefault("MFD_CLOEXEC", 1)
+"""
+"""What earlier releases need from ``os``, and a portable build of Python lacks."""
 
 
 class Installation:
@@ -51,6 +59,8 @@ class Installation:
         pack = ("git", "archive", commit, "-o") if commit else ("tar", "-cf")
         subprocess.run([*pack, archive, *PROGRAM], cwd=ROOT, check=True)
         self.shell(f"rm -rf {CODE}; mkdir {CODE}; tar -xof {archive} -C {CODE}")
+        if commit:
+            self.machine.run("tee", "--append", f"{CODE}/engine/__init__.py", given=SYSTEM_CALLS)
         self.shell(f"{sys.executable} -m compileall -q {CODE}/engine")
 
     def install(self, settings: str = SETTINGS) -> None:
