@@ -87,7 +87,7 @@ test-full: full-tools ## Runs every test except the soak tests. It needs root.
 	@code=0; $(MAKE) --no-print-directory --keep-going coverage test-tier || code=$$?; \
 	$(MAKE) --no-print-directory test-images || code=$$?; exit $$code
 
-test-fresh: ## Runs `make run` and `make test` on a minimal Debian, as a user and as root. It needs root and debootstrap.
+test-fresh: ## Runs `make run` and `make test` on a minimal Debian, as a user and as root. It needs root, debootstrap and micromamba.
 	@bash tests/fresh_machine.sh $(TARGETS)
 
 # Live tests (marker `fleet`) mostly wait for real processes, so the CPU-bound tests run beside them at idle priority.
@@ -123,7 +123,7 @@ test-kubernetes: $(EVERYTHING) ## Tests the cluster of kubectl's current context
 	@TEST_KUBERNETES=1 $(BIN)/python -m pytest tests/fleet/test_real_cluster.py
 
 # Builds the image and tests it with other containers. It needs root and Docker. If no image registry is reachable,
-# BASE=debian builds the base image with debootstrap.
+# BASE=debian builds the base image with debootstrap and micromamba.
 test-images: $(EVERYTHING)
 	@TEST_IMAGE_BASE=$(or $(BASE),registry) $(BIN)/python -m pytest tests/images
 

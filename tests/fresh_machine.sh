@@ -1,19 +1,23 @@
 #!/usr/bin/env bash
 # fresh_machine.sh [TARGET...]: run the README's commands on a Debian that has only Python, make and git.
 # They run in a clone of HEAD, first as an ordinary user and then as root, who may install packages.
-# SUITE and MIRROR select the release, which needs Python 3.14, and its source. Nothing outside a temporary directory changes.
+# SUITE and MIRROR select the release and its source. Nothing outside a temporary directory changes.
 set -euo pipefail
 fail() { echo "make test-fresh: $*" >&2; exit 1; }
 [ "$(id -u)" = 0 ] || fail "a new root file system needs root. Run it with sudo."
-command -v debootstrap >/dev/null || fail "install debootstrap first."
+for it in debootstrap micromamba; do command -v $it >/dev/null || fail "install $it first."; done
 [ $# -gt 0 ] || set -- run test
 
 root=$(mktemp -d "${TMPDIR:-/var/tmp}/fresh-machine.XXXXXX")
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
-echo "== installing a minimal Debian ${SUITE:=testing}"
-unshare --mount debootstrap --variant=minbase --include=python3,python3-venv,make,git,ca-certificates \
+echo "== installing a minimal Debian ${SUITE:=bookworm}"
+unshare --mount debootstrap --variant=minbase --include=make,git,ca-certificates \
   "$SUITE" "$root" ${MIRROR:-} >/dev/null
+# Debian's own Python is too old.
+micromamba create --quiet --yes --prefix "$root/opt/python" --relocate-prefix /opt/python --override-channels \
+  --channel conda-forge "python=$(cat "$(dirname "${BASH_SOURCE[0]}")/../.python-version")" >/dev/null
+ln -s /opt/python/bin/python3 "$root/usr/bin/python3"
 git -c safe.directory='*' clone --quiet --bare --no-hardlinks "$(dirname "${BASH_SOURCE[0]}")/.." "$root/srv/project.git"
 # The new system reaches the package registries in the same way as this one, and starts no service.
 cp --remove-destination /etc/resolv.conf "$root/etc/resolv.conf"

@@ -1,4 +1,4 @@
-"""A base image built from Debian packages, for machines without access to an image registry."""
+"""A base image built from Debian's packages and conda-forge's Python, for machines without access to an image registry."""
 
 import shutil
 from pathlib import Path
@@ -6,9 +6,8 @@ from pathlib import Path
 from tests.fleet.docker_machine import DockerMachine
 from tests.programs import MACHINE_PATH
 
-SUITE = "testing"
-"""The Python of Debian 13 is too old."""
-PACKAGES = "python3,python3-pip,ca-certificates,netbase,tzdata"
+SUITE = "trixie"
+PACKAGES = "ca-certificates,netbase,tzdata"
 UNNEEDED = ("usr/share/doc", "usr/share/man", "usr/share/locale", "var/lib/apt/lists")
 SEARCHED = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -20,10 +19,15 @@ def make_base(machine: DockerMachine, name: str, folder: Path) -> None:
     machine.run("debootstrap", *options, SUITE, str(root), PATH=MACHINE_PATH)
     for unneeded in UNNEEDED:
         shutil.rmtree(root / unneeded)
-    # As in the official image, pip installs next to the interpreter, which is named `python`.
-    for mark in root.glob("usr/lib/python3*/EXTERNALLY-MANAGED"):
-        mark.unlink()
-    (root / "usr/local/bin/python").symlink_to("/usr/bin/python3")
+    # Debian's own Python is too old.
+    machine.run(
+        *("micromamba", "create", "--quiet", "--yes", f"--prefix={root}/opt/python"),
+        *("--relocate-prefix=/opt/python", "--override-channels", "--channel=conda-forge"),
+        *("python=3.15", "pip"),
+        PATH=MACHINE_PATH,
+    )
+    for program in ("python", "python3", "pip"):
+        (root / "usr/local/bin" / program).symlink_to(f"/opt/python/bin/{program}")
     trusted = "etc/ssl/certs/ca-certificates.crt"
     shutil.copy(f"/{trusted}", root / trusted)
     (root / "etc/pip.conf").write_text(f"[global]\ncert = /{trusted}\n")

@@ -25,7 +25,7 @@ STORY_S = 180
 pytestmark = [
     pytest.mark.timeout(1_800),
     pytest.mark.skipif("TEST_IMAGE_BASE" not in os.environ, reason="make test-images runs it"),
-    *needs_docker(*(["debootstrap"] if OF_DEBIAN else [])),
+    *needs_docker(*(["debootstrap", "micromamba"] if OF_DEBIAN else [])),
 ]
 
 
