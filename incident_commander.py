@@ -303,7 +303,7 @@ def run_executor(executor: Executor, arguments: Sequence[str] | None = None) -> 
     """
     try:
         code = _execute(executor, sys.argv[1:] if arguments is None else arguments)
-    except Exception, SystemExit:
+    except (Exception, SystemExit):
         # ``sys.exit("reason")`` in the executor would exit with 1, which means "stopped".
         import traceback
 

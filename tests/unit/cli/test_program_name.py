@@ -73,3 +73,9 @@ def test_an_older_python_gets_one_error_instead_of_a_syntax_error() -> None:
 
     assert done.returncode == 1
     assert done.stderr.startswith("Python 3.14 or later is required")
+
+
+def test_an_executor_script_can_import_the_api_on_the_system_python():
+    api = Path(__file__).resolve().parents[3] / "incident_commander.py"
+
+    assert ast.parse(api.read_text(), feature_version=(3, 11)).body
