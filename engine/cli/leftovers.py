@@ -14,6 +14,7 @@ from engine.consensus.cluster import genesis
 from engine.consensus.cluster.bootstrap import trust_directory
 from engine.core.codec import Malformed
 from engine.core.io.shared_files import ISOLATION_DIR
+from engine.core.io.strict_path import StrictPath
 from engine.core.paths import DataPaths
 from engine.incidents.postmortem.index import index_of
 from engine.incidents.runbooks.instance_search import runbook_directory
@@ -54,7 +55,7 @@ def secret_copies(config: Path, paths: DataPaths) -> Iterator[tuple[Path, str]]:
             places |= {folder / it: "a channel's secret" for it in used_secrets(notify)}
     for place, content in places.items():
         try:
-            is_there = any(place.iterdir()) if place.is_dir() else place.exists()
+            is_there = any(place.iterdir()) if StrictPath(place).is_dir() else place.exists()
         except PermissionError:
             is_there = True
         if is_there:

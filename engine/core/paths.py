@@ -25,6 +25,7 @@ from engine.core.io.shared_files import (
     is_shared,
     own_exchange,
 )
+from engine.core.io.strict_path import StrictPath
 from engine.core.types import AgentId, AuthorId, ServiceName
 
 TRACE_FILE_NAME = "trace.sqlite"
@@ -44,6 +45,11 @@ class DataPaths:
     root: Path
     apart: Path | None = None
     """This process's private directory, if it shares ``root`` with other machines."""
+
+    def __post_init__(self) -> None:
+        # A key, a vote log or a ledger that cannot be examined must not count as missing.
+        object.__setattr__(self, "root", StrictPath(self.root))
+        object.__setattr__(self, "apart", self.apart and StrictPath(self.apart))
 
     def make(self) -> DataPaths:
         """Create the directories that do not exist yet."""

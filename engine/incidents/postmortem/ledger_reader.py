@@ -14,6 +14,7 @@ from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.consensus.state_machine.entry_times import Timestamp, with_timestamps
 from engine.core.codec import Malformed, decode
+from engine.core.io.strict_path import StrictPath
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import LedgerEntry
 from engine.incidents.bootstrap_files import read_bootstrap_files
@@ -41,7 +42,7 @@ class LedgerFileReplayer:
             Malformed: A file cannot be used. The message names it and the fix.
         """
         self.path = path
-        if not path.is_file():
+        if not StrictPath(path).is_file():
             raise Malformed(
                 f"{path}: no ledger found; specify a data directory, or the ledger.sqlite "
                 "of an instance or a drill"

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from engine.changes.observer import ContentFormat, Part, PartsReading, WriteAccess
 from engine.changes.read.files import FileReader, FileSignature, digest_text, signature_of
 from engine.changes.read.host.writers import ServiceWriters, only_reads
+from engine.core.io.strict_path import StrictPath
 from engine.core.types import ChangeKind
 from engine.integrations.docker.config_rules import (
     BindMount,
@@ -91,9 +92,9 @@ class MountedFiles:
         before = self._listings.get(mount)
         if before is not None and _is_unchanged(before):
             return before.files
-        if not Path(mount.source).is_dir():
-            is_file = Path(mount.source).is_file()
-            return (mount.source,) if is_file and is_mounted_config(mount) else ()
+        source = StrictPath(mount.source)
+        if not source.is_dir():
+            return (mount.source,) if source.is_file() and is_mounted_config(mount) else ()
         listing = _list(mount)
         if before is not None and len(before.files) < MAX_FILES:
             new = set(listing.files) - set(before.files)

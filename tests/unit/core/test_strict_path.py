@@ -1,0 +1,57 @@
+"""A file that cannot be examined does not count as absent."""
+
+import os
+from contextlib import contextmanager
+
+import pytest
+
+from engine.cli.leftovers import secret_copies
+from engine.core.io.strict_path import StrictPath
+from engine.core.paths import DataPaths
+from engine.incidents.postmortem.history import ledger_at
+
+NOBODY = 65_534
+
+
+@contextmanager
+def denied(directory):
+    """Close ``directory``, and give up root meanwhile."""
+    uid = os.geteuid()
+    directory.chmod(0)
+    os.seteuid(uid or NOBODY)
+    try:
+        yield
+    finally:
+        os.seteuid(uid)
+        directory.chmod(0o700)
+
+
+def test_what_is_there_or_absent_has_the_usual_answers(tmp_path):
+    (tmp_path / "file").touch()
+    (tmp_path / "loop").symlink_to("loop")
+
+    for name in ("", "file", "absent", "file/below", "loop"):
+        usual, strict = tmp_path / name, StrictPath(tmp_path) / name
+        assert (strict.exists(), strict.is_dir(), strict.is_file()) == (
+            usual.exists(),
+            usual.is_dir(),
+            usual.is_file(),
+        )
+
+
+def test_a_closed_data_directory_is_not_empty(tmp_path):
+    paths = DataPaths(tmp_path).make()
+
+    with denied(tmp_path):
+        for question in (paths.genesis.exists, paths.agents.is_dir, lambda: ledger_at(tmp_path)):
+            with pytest.raises(PermissionError):
+                question()
+
+
+def test_an_uninstall_names_the_copies_of_secrets_that_it_cannot_see(tmp_path):
+    paths = DataPaths(tmp_path).make()
+
+    with denied(tmp_path):
+        places = dict(secret_copies(tmp_path / "settings.toml", paths))
+
+    assert {paths.saved_states, paths.credentials, tmp_path / "settings.toml"} <= places.keys()
