@@ -14,6 +14,7 @@ def verifying_context(ca_file: str | Path | None = None) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=ca_file)
     # Python's strict mode rejects a private authority without key identifiers or key usage, which
     # curl and browsers accept. The chain, the dates and the name are verified either way.
+    # As in curl, an intermediate authority in ``ca_file`` is trusted without its root.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 

@@ -35,8 +35,11 @@ def import_apprise() -> Any:  # noqa: ANN401 -- a package that need not be there
     """
     try:
         import apprise
+        from urllib3.util import ssl_
     except ImportError:
         raise Malformed("apprise is not installed; run: pip install apprise") from None
+    # Apprise takes no TLS context, so this gives its requests the rule of ``verifying_context``.
+    vars(ssl_)["VERIFY_X509_STRICT"] = 0
     return apprise
 
 

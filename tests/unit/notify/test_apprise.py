@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 from aiohttp import web
+from aiohttp.test_utils import TestServer
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
@@ -15,6 +16,7 @@ from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import LOG_LINE, NotificationField, NotificationStage
 from engine.notify.message import NotificationMessage
 from engine.notify.secrets import Secrets
+from tests.tls_sites import Authority
 
 MESSAGE = NotificationMessage("a1", "shop", NotificationStage.PEOPLE, "payments crash")
 
@@ -93,3 +95,23 @@ async def test_a_log_line_has_no_mention_or_link(tmp_path: Path, receiver: Recei
     text = receiver.got[0]["message"]
     assert "everyone" in text
     assert [it for it in live if it in text] == []
+
+
+async def test_a_private_authority_needs_no_key_identifiers(tmp_path, monkeypatch):
+    authority, receiver, app = Authority(tmp_path), Receiver(), web.Application()
+    monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(authority.ca_file))
+    app.router.add_post("/", receiver.take)
+    server = TestServer(app)
+    await server.start_server(ssl=authority.context)
+    channel = AppriseChannel(secrets(tmp_path, f"jsons://localhost:{server.port}"))
+    notification = Notification(DeliveryAction.OPEN, MESSAGE, "a1-1")
+    try:
+        authority.issue("localhost")
+        await channel.send(notification)
+        authority.issue("other.invalid")
+        with pytest.raises(DeliveryError):
+            await channel.send(notification)
+    finally:
+        await server.close()
+
+    assert len(receiver.got) == 1
