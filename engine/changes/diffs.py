@@ -13,6 +13,7 @@ from engine.changes.machine.subjects import HOST
 from engine.changes.masking import MAX_LINE_CHARS, LineMasker, Redactor, mask_label, mask_prose
 from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
 from engine.checks.wording import counted
+from engine.core.io import bounded_json
 from engine.core.redaction.names import SECRET_HINT
 from engine.core.types import ChangeKind
 
@@ -151,7 +152,9 @@ def showable_lines(part: Part | None) -> list[str] | None:
         return None
     if text.startswith(("{", "[")) and "\n" not in text.strip() and len(text) < 32 * MAX_LINE_CHARS:
         # On a single line, the first secret would mask all later values.
-        with suppress(ValueError, RecursionError):
+        with suppress(ValueError):
+            # The indentation grows with the square of the depth.
+            bounded_json.check(content, len(content))
             text = json.dumps(json.loads(text), indent=1, ensure_ascii=False)
     return text.replace("\r\n", "\n").removesuffix("\n").split("\n") if text else []
 

@@ -1,8 +1,8 @@
 """Masks the secrets in configuration files and variables, line by line. No I/O.
 
 A value is secret because of its name, its place or its form, or because it is not known to be
-harmless. Diffs and the undo guard apply the same rules. They cannot tell an ordinary word from a
-keyword if nothing around it, including the file's name, suggests a password.
+harmless. Diffs and the undo guard apply the same rules. Among the arguments of a directive, they
+cannot tell an ordinary word from a keyword if nothing around it suggests a password.
 """
 
 import re
@@ -26,6 +26,7 @@ from engine.core.redaction.values import (
     is_harmless_variable,
     mask_unknown,
     mask_urls,
+    mask_word_setting,
     unknown_values,
 )
 from engine.core.types import ChangeKind
@@ -193,7 +194,9 @@ class LineMasker:
         if self._kind is ChangeKind.PACKAGE:
             return text
         text = self._redact(text)
-        return text if self._kind is ChangeKind.SCHEMA else mask_unknown(text)
+        if self._kind is ChangeKind.SCHEMA or _PRIVATE_MODE.fullmatch(text):
+            return text
+        return mask_word_setting(mask_unknown(text))
 
 
 def secrets_in(

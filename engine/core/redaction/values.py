@@ -89,8 +89,13 @@ _PATH_KEY = re.compile(r"(?<=/)(?=[A-Za-z\d]*?[A-Za-z]\d+[A-Za-z])[A-Za-z\d]{6,}
 _USUAL_CHOICE = re.compile(
     r"(?i)staging|sandbox|preview|canary|nightly|hourly|weekly|monthly|verbose|strict|lenient|relaxed|compact|classic|modern"
     r"|medium|eleven|twelve|fifteen|twenty|thirty|hundred|english|german|french|spanish|gevent|eventlet|prefork|brotli"
+    r"|journal|reboot|websecure"
 )
 """The values of settings that are not in the vocabulary of errors."""
+_WORD_SETTING = re.compile(
+    r"""(?:.*[\s"'$\[])?(?P<name>[A-Za-z_][\w.-]*+)["'\]]*+ *+(?:=>?|:(?=[ "'])) *+["']?"""
+    rf"""(?P<value>[A-Za-z]{{{MIN_SECRET_CHARS},}}+|\d{{{MIN_SECRET_CHARS},}}+)["']?[,;]? *+(?:(?:#|//).*)?"""
+)
 
 
 def is_harmless_variable(name: str, value: str) -> bool:
@@ -102,6 +107,16 @@ def is_harmless_variable(name: str, value: str) -> bool:
     if value.isdecimal():
         return announces_identifier(name) or int(value) % 100 == 0 or int(value) % 1_024 == 0
     return not value.isalpha() or is_technical(value) or bool(_USUAL_CHOICE.fullmatch(value))
+
+
+def mask_word_setting(line: str) -> str:
+    """Mask a setting whose whole value is one word or number, if a variable would be masked."""
+    found = _WORD_SETTING.fullmatch(line)
+    if not found or announces_identifier(found["name"]):
+        return line
+    if is_harmless_variable(found["name"], found["value"].lower()):
+        return line
+    return line[: found.start("value")] + MASK + line[found.end("value") :]
 
 
 def mask_urls(text: str, hide: Hider = lambda _: MASK, *, is_variable: bool = False) -> str:

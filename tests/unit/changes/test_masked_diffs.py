@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.changes.diffs import MAX_DIFF_LINES, NOT_SHOWN, masked_diff
+from engine.changes.diffs import MAX_DIFF_LINES, NOT_SHOWN, masked_diff, showable_lines
 from engine.changes.masking import mask_prose
 from engine.changes.observer import ContentFormat, Part, PartsReading
 from engine.changes.settings import ChangesConfig
@@ -372,3 +372,34 @@ def test_a_token_in_a_diff_that_an_earlier_release_stored_is_masked(tmp_path: Pa
     (found,) = read_changes(tmp_path / "log")
 
     assert found.change.diff == old_diff.replace("api/push/k3j9xqwe", "<secret>")
+
+
+@pytest.mark.parametrize(("depth", "lines"), [(3, 5), (5_000, 1)])
+def test_json_on_one_line_is_indented_only_to_a_limited_depth(depth, lines):
+    content = b"[" * depth + b"]" * depth
+    part = Part(service="web", kind=ChangeKind.CONFIG, name="/etc/web.json", content=content)
+
+    assert len(showable_lines(part)) == lines
+
+
+@pytest.mark.parametrize("value", ["sunflower", "Sunflower", "4829175"])
+@pytest.mark.parametrize(
+    "template",
+    [
+        "zugang = §",
+        "  relay: '§'",
+        '"wachtwoord": "§",',
+        "$cfg['clave'] = '§'; // prod",
+        "'mdp' => '§',",
+    ],
+)
+def test_a_word_under_an_unknown_setting_is_masked(template, value):
+    assert diff("", template.replace("§", value)).endswith(template.replace("§", "<secret>"))
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["Restart=always", "User=wagtail", "LimitNOFILE=524288", "pm = dynamic", "log_level: chatty"],
+)
+def test_a_known_word_or_an_announced_name_is_shown(line):
+    assert diff("", line).endswith(line)
