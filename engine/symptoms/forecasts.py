@@ -52,9 +52,9 @@ def has_leak_finding(window: SlidingWindow, service: ServiceName, now_ms: int) -
 
 
 def has_postponed_leak(window: SlidingWindow, services: Collection[str], now_ms: int) -> bool:
-    """Check whether one of ``services`` was restarted during a leak that is not known to have ended."""
+    """Check whether one of ``services`` has a postponed leak that is not known to have ended."""
     return any(
-        it.check.id == POSTPONED.id and it.service in services
+        it.check.id == POSTPONED.id and not {it.service, *it.affected}.isdisjoint(services)
         for it in window.checks.uncleared(now_ms)
     )
 

@@ -12,6 +12,7 @@ from engine.checks.datastores.advice import (
     permission_for,
 )
 from engine.checks.datastores.fix_targets import SignalRight, client_target, closable_sessions
+from engine.checks.datastores.freed_connections import FreedConnections
 from engine.checks.datastores.pool_holders import PoolHolders
 from engine.checks.datastores.sessions import Session, manual_fix
 from engine.checks.datastores.store import SQL_PERMISSION, Store
@@ -89,6 +90,7 @@ class ConnectionHistory:
         self._refused: int | None = None
         self._was_full = False
         self._holders = PoolHolders()
+        self._freed = FreedConnections()
         self.holder: list[Session] = []
         """The sessions of the one client at fault in the last reading, if there is one."""
 
@@ -102,12 +104,39 @@ class ConnectionHistory:
         once: bool = False,
         right: SignalRight | None = None,
     ) -> list[CheckFinding]:
-        """Record a reading, and return a finding if connections are scarce.
+        """Record a reading, and return a finding if connections are scarce or their leak is postponed.
 
         ``right`` is None for a store whose connections no fix closes.
         """
         self.holder = self._holders.holder(sessions, usage.limit, now_ms)
         ahead = self._forecast(usage, now_ms, can_close=right is not None)
+        found: list[CheckFinding] = []
+        client: str | None = None
+        is_forecast = ahead is not None and ahead.is_critical
+        if scarcity := self._scarcity(store, usage, ahead, now_ms, once=once):
+            severity, summary = scarcity
+            finding = _finding(store, severity, summary, usage, sessions, self.holder, right)
+            is_idle = 2 * sum(it.is_active for it in self.holder) < len(self.holder)
+            if is_idle and severity is FindingSeverity.CRITICAL:
+                client = self.holder[0].service
+            if client and is_forecast and not self._was_full and right is None:
+                finding = replace(finding, check=CONNECTION_LEAK.id, affected=(client,))
+            found.append(finding)
+        forecasts = found if is_forecast else []
+        return found + self._freed.findings(
+            store.service, usage.used, usage.limit, forecasts, now_ms, leaking_client=client
+        )
+
+    def _scarcity(
+        self,
+        store: Store,
+        usage: ConnectionUsage,
+        ahead: Forecast | None,
+        now_ms: int,
+        *,
+        once: bool,
+    ) -> tuple[FindingSeverity, str] | None:
+        """Return the severity and the summary of a lack of connections, if there is one."""
         is_high = usage.used >= HIGH_SHARE * usage.limit
         if not is_high or self._high_since_ms is None:
             self._high_since_ms = now_ms if is_high else None
@@ -125,13 +154,8 @@ class ConnectionHistory:
         elif self._high_since_ms is None or not (
             once or now_ms - self._high_since_ms >= HIGH_FOR_MS
         ):
-            return []
-        found = _finding(store, severity, summary, usage, sessions, self.holder, right)
-        is_leak = ahead and ahead.is_critical and not self._was_full and right is None
-        is_idle = 2 * sum(it.is_active for it in self.holder) < len(self.holder)
-        if is_leak and is_idle and (client := self.holder[0].service):
-            return [replace(found, check=CONNECTION_LEAK.id, affected=(client,))]
-        return [found]
+            return None
+        return severity, summary
 
     def _forecast(self, usage: ConnectionUsage, now_ms: int, *, can_close: bool) -> Forecast | None:
         ahead = self._forecaster.step(now_ms, usage.used, usage.limit)

@@ -39,7 +39,7 @@ class LimitUsage(msgspec.Struct, frozen=True):
     service: str
     pid: int
     """The process, or the main process if the limit applies to the whole service."""
-    resource: Literal["memory", "files", "threads"]
+    resource: Literal["memory", "files", "threads", "connections"]
     limit_name: str
     used: int
     limit: int

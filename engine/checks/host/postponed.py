@@ -26,12 +26,12 @@ GONE_MS = 10 * MINUTE_MS
 
 POSTPONED = Check(
     id="process.leak_postponed",
-    title="A restart has only postponed a leak",
-    why="The new process will reach the limit too, unless the growth ends.",
+    title="A fix has only postponed a leak",
+    why="The limit will be reached again, unless the growth ends.",
     condition="The finding is a warning from the restart of a process that was running out of "
     "memory, open files or threads, until its successor grows at less than a quarter of that rate. It "
-    "keeps the incident open.",
-    unit="bytes, files or threads in use",
+    "keeps the incident open. The same holds after a client's leaked connections to a data store were freed.",
+    unit="bytes, files, threads or connections in use",
     permission="root access, or the same OS user as the service",
     role=CheckRole.SYMPTOM,
     fault=FaultKind.LEAK,
@@ -91,19 +91,17 @@ class PostponedLeaks:
     def evaluate(
         self, usages: Sequence[LimitUsage], forecasts: Collection[CheckFinding], now_ms: int
     ) -> list[CheckFinding]:
-        """Return a finding for each postponed leak. ``forecasts`` are the findings of ``LEAK``."""
+        """Return a finding for each postponed leak. ``forecasts`` are the findings about these limits."""
         fullest = {_key(it): it for it in sorted(usages, key=lambda it: it.used) if it.limit}
         living = {(_key(it), it.pid) for it in usages}
         for key, climb in self._climbs.items():
             if climb.leak is not None and (key, climb.pid) not in living:
                 self._leaks[key] = climb.leak
         urgent = {
-            (it.service, it.object.name, it.value)
-            for it in forecasts
-            if it.severity is FindingSeverity.CRITICAL
+            (it.service, it.value) for it in forecasts if it.severity is FindingSeverity.CRITICAL
         }
         self._climbs = {
-            key: self._climb(it, now_ms, is_forecast=(it.service, it.resource, it.used) in urgent)
+            key: self._climb(it, now_ms, is_forecast=(it.service, it.used) in urgent)
             for key, it in fullest.items()
         }
         for key, leak in list(self._leaks.items()):
@@ -138,14 +136,15 @@ def _finding(usage: LimitUsage) -> CheckFinding:
     is_memory = usage.resource == "memory"
     amounts = " of ".join(size(it) if is_memory else f"{it:,}" for it in (usage.used, usage.limit))
     what = "open files" if usage.resource == "files" else usage.resource
+    event = "they were freed" if usage.resource == "connections" else "its restart"
     return CheckFinding(
         check=POSTPONED.id,
         severity=FindingSeverity.WARNING,
         object=CheckedObject("limit", usage.resource),
         service=usage.service,
-        summary=f"{usage.service} was running out of {what} before its restart, and its usage "
+        summary=f"{usage.service} was running out of {what} before {event}, and its usage "
         f"has not levelled off since: {amounts} ({usage.limit_name}).",
-        past_summary=f"A restart of {usage.service} had only postponed its lack of {what}.",
+        past_summary=f"The lack of {what} in {usage.service} had only been postponed.",
         value=usage.used,
         limit=usage.limit,
     )

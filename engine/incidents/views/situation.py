@@ -530,7 +530,7 @@ def _activity(
     if has_recovery_status(council, incident.key, RecoveryStatus.AWAITED):
         return "cannot verify a recovery yet: too few requests have arrived where requests failed"
     if has_recovery_status(council, incident.key, RecoveryStatus.POSTPONED):
-        return "has only postponed the failure: the usage has not levelled off since the restart"
+        return "has only postponed the failure: the usage has not levelled off since the fix"
     if has_recovery_status(council, incident.key, RecoveryStatus.UNACCEPTED):
         return "may not see a recovery: the symptom has become the baseline, so resolve it by hand"
     if council.frozen:

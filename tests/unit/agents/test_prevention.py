@@ -92,6 +92,15 @@ def test_a_restart_resolves_a_leak_only_once_the_usage_has_levelled_off():
     assert incident.status is IncidentStatus.RECOVERED
 
 
+def test_a_restart_does_not_resolve_a_leak_of_connections():
+    site = site_with(CONNECTION_LEAK, REDIS, (WEB,))
+    restart_during_leak(site)
+    site.heal()
+    site.find(POSTPONED, REDIS, affected=(WEB,), severity=FindingSeverity.WARNING)
+    site.run(600, step_s=5)
+    assert [it.status for it in site.incidents] == [IncidentStatus.ACTED]
+
+
 def test_a_postponed_leak_that_becomes_urgent_again_gets_another_restart():
     site = site_with(LEAK, WEB)
     restart_during_leak(site)

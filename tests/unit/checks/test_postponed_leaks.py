@@ -6,6 +6,10 @@ from collections.abc import Callable
 import pytest
 
 from engine.checks.collector import CheckContext, ServiceTarget
+from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
+from engine.checks.datastores.sessions import Session
+from engine.checks.datastores.settings import StoreType
+from engine.checks.datastores.store import Store
 from engine.checks.host.leaks import LeakTracker, LimitUsage
 from engine.checks.host.postponed import PostponedLeaks
 from engine.checks.host.read import tables
@@ -72,3 +76,34 @@ def test_a_leak_of_threads_is_followed_in_the_services_cgroup(
 
     postponed = [it.summary for it in result.findings if it.check == "process.leak_postponed"]
     assert ["running out of threads" in it for it in postponed] == [True] * is_reported
+
+
+def postponed_connections(counts, *, is_active=False):
+    """Return for each reading the clients of which a postponed leak of connections is reported."""
+    history, store, found = ConnectionHistory(), Store("cache", StoreType.REDIS), []
+    for at, used in enumerate(counts):
+        sessions = [Session(id=it, service="web", is_active=is_active) for it in range(used)]
+        findings = history.findings(store, ConnectionUsage(used, 100), sessions, 5_000 * at)
+        found.append([it.affected for it in findings if it.check == "process.leak_postponed"])
+    return found
+
+
+@pytest.mark.parametrize(
+    "leak", [range(20, 85), range(10, 101, 6)], ids=["forecast", "too fast for a forecast"]
+)
+def test_freed_connections_stay_reported_while_their_leak_goes_on(leak):
+    found = postponed_connections([*leak, *leak])
+    assert found == [[]] * len(leak) + [[("web",)]] * len(leak)
+
+
+def test_the_report_ends_once_the_connections_have_levelled_off():
+    found = postponed_connections([*range(20, 85), *[20] * 20])
+    assert (found[65], found[-1]) == ([("web",)], [])
+
+
+def test_a_burst_of_busy_connections_is_no_leak():
+    assert not any(postponed_connections([*range(10, 101, 6), *[10] * 5], is_active=True))
+
+
+def test_one_jump_of_idle_connections_is_no_leak():
+    assert not any(postponed_connections([*[10] * 30, *[100] * 5, *[10] * 5]))
