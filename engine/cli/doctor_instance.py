@@ -3,7 +3,7 @@
 import asyncio
 import os
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from engine.cli.doctor_databases import database_rights
@@ -26,6 +26,7 @@ from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
 from engine.incidents.postmortem.escaping import plain
+from engine.notify.engine_status import FAILING_CHANNEL
 from engine.server.actuator.actuator_status import wait_for_actuator
 from engine.server.views.notifier_client import NOTIFIER_SILENT, notify_settings_of
 from engine.stream import legacy_rows
@@ -266,7 +267,7 @@ def _with_release(running: DoctorFinding, paths: DataPaths, state: ScreenState) 
     return DoctorFinding("actuator", DoctorStatus.MISSING, detail, f"{COMMAND} admin upgrade")
 
 
-def _check_notifications(paths: DataPaths, notices: Iterable[str]) -> DoctorFinding:
+def _check_notifications(paths: DataPaths, notices: Sequence[str]) -> DoctorFinding:
     """Report whether anybody is notified of incidents that the swarm cannot fix."""
     try:
         orders = notify_settings_of(paths)
@@ -298,4 +299,7 @@ def _check_notifications(paths: DataPaths, notices: Iterable[str]) -> DoctorFind
         unusable := unusable_secret(orders.tell, lock_holder_pid(paths.teller), referenced)
     ):
         return unusable
+    if failing := [plain(it) for it in notices if it.startswith(FAILING_CHANNEL)]:
+        retry = f"repair the channel, then run {COMMAND} notify test"
+        return DoctorFinding("notifications", DoctorStatus.MISSING, "; ".join(failing), retry)
     return DoctorFinding("notifications", DoctorStatus.OK, f"sent through {', '.join(orders.ways)}")

@@ -443,6 +443,10 @@ class ChannelTest(msgspec.Struct, frozen=True):
     """Why the last attempt failed. Empty before the first one has ended."""
 
 
+FAILING_CHANNEL = "notifications via"
+"""The start of the notice about a channel whose deliveries fail."""
+
+
 class NotifierReply(msgspec.Struct, frozen=True, omit_defaults=True):
     """The notifier's reply to an engine status."""
 

@@ -36,7 +36,7 @@ from engine.notify.channels.telegram_responses import TelegramResponseListener
 from engine.notify.delivery import DeliveryMode
 from engine.notify.dispatcher import ChannelProfile, Dispatcher
 from engine.notify.engine_socket import serve_engine
-from engine.notify.engine_status import EngineStatusReport, NotifierReply
+from engine.notify.engine_status import FAILING_CHANNEL, EngineStatusReport, NotifierReply
 from engine.notify.heartbeat import Heartbeat
 from engine.notify.journal import DeliveryJournal, open_journal
 from engine.notify.message import NotificationMessage, message_of
@@ -322,7 +322,7 @@ class Notifier:
         for name, sender in self.senders.items():
             if sender.stuck_ms and name not in self._told_once:
                 since = time_of_day(sender.stuck_ms, zone)
-                found.append(f"notifications via {name} have FAILED since {since}: {sender.why}")
+                found.append(f"{FAILING_CHANNEL} {name} have FAILED since {since}: {sender.why}")
         if self._dispatcher.passed_over:
             steps = self._tell.steps
             ways = ", ".join(

@@ -15,6 +15,7 @@ from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import try_lock
 from engine.notify.engine_socket import serve_engine
 from engine.notify.engine_status import (
+    FAILING_CHANNEL,
     CurrentUserImpact,
     EngineStatusReport,
     EscalationAlarm,
@@ -118,3 +119,17 @@ async def test_a_suspended_notifier_fails_doctor_and_is_killed(
             assert notifier.wait(30) == -signal.SIGKILL
         finally:
             notifier.kill()
+
+
+def test_doctor_reports_a_channel_whose_deliveries_fail(tmp_path):
+    paths = DataPaths(tmp_path).make()
+    paths.teller.mkdir(exist_ok=True)
+    paths.tell.write_text('[tell]\nwebhook = "https://hooks.example.test/"\n')
+    paths.policy.write_text("")
+    assert try_lock(paths.teller)
+    notice = f"{FAILING_CHANNEL} webhook have FAILED since 14:15 UTC: cannot connect"
+
+    working, failing = (doctor_instance._check_notifications(paths, it) for it in ((), (notice,)))
+
+    assert (working.status, failing.status) == (DoctorStatus.OK, DoctorStatus.MISSING)
+    assert failing.detail == notice
