@@ -147,7 +147,8 @@ async def receive_relayed(
 
     socket.unlink(missing_ok=True)
     with socket_name(socket) as name:
-        server = await asyncio.start_unix_server(serve, name, limit=1 << 20)
+        # ``name`` may refer to a descriptor that is closed before the server is.
+        server = await asyncio.start_unix_server(serve, name, limit=1 << 20, cleanup_socket=False)
     socket.chmod(0o600 if own_exchange() is None else 0o660)
     try:
         yield

@@ -44,7 +44,9 @@ async def serve_socket(
     path.unlink(missing_ok=True)
     with socket_name(path) as name:
         # If asyncio also started to serve here, a cancellation would leave the socket open.
-        server = await asyncio.start_unix_server(admit, name, limit=limit, start_serving=False)
+        server = await asyncio.start_unix_server(
+            admit, name, limit=limit, start_serving=False, cleanup_socket=False
+        )
     try:
         if shared:
             open_to_group(path)
