@@ -7,7 +7,7 @@ other word gets one stand-in for the whole recording, so a replay counts the sam
 import re
 from string import ascii_lowercase
 
-from engine.core.redaction.prose import is_technical, without_free_text
+from engine.core.redaction.prose import is_technical, without_free_text, without_route_names
 
 _WORD = re.compile(r"(?<![^\W_])(?<!\\)[^\W\d_]{3,}+(?![^\W_])")
 _AFTER_FIELD_NAME = re.compile(r'\w*(?:=|\\*":)')
@@ -41,6 +41,10 @@ class WordStandIns:
             return word if is_in_page else self._stand_in(word)
 
         return _WORD.sub(replaced, line)
+
+    def in_routes(self, text: str) -> str:
+        """Return ``text`` without the names in its routes, such as that in ``GET /users/anna``."""
+        return without_route_names(text, lambda it: it if it in self._kept else self._stand_in(it))
 
     def _stand_in(self, word: str) -> str:
         if word not in self._stand_ins:

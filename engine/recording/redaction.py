@@ -45,8 +45,8 @@ def redacted(recording: IncidentRecording) -> IncidentRecording:
         if field in _FREE_TEXT and text:
             return "" if field in ("stack", "diff") else REMOVED
         if field in _LOGGED:
-            return addresses.in_text(words.in_line(redact_example(text)))
-        shown = redact_export(text)
+            return addresses.in_text(words.in_line(words.in_routes(redact_example(text))))
+        shown = words.in_routes(redact_export(text))
         is_logged = field == "template"
         shown = words.in_line(shown) if is_logged else edit_quotations(shown, words.in_line)
         return addresses.in_text(shown)

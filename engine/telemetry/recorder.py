@@ -80,6 +80,7 @@ def export_recording(
         "rehearsal": is_demo_buffer(tape),
     }
     with atomic_directory(folder) as scratch:
+        scratch.chmod(0o700)  # The logs keep their free text.
         (scratch / HEADER).write_bytes(msgspec.json.format(msgspec.json.encode(header)) + b"\n")
         _write_metrics(scratch / METRICS, points)
         if logs:

@@ -127,12 +127,14 @@ def may_name_person(parent: str, segment: str) -> bool:
     return bool(is_word and _COLLECTION.fullmatch(parent)) and not is_technical(segment)
 
 
-def without_route_names(text: str) -> str:
+def without_route_names(text: str, hide: Callable[[str], str] = lambda _: VALUE) -> str:
     """Mask the segments that may name a person in each route, such as ``GET /users/anna``."""
 
     def masked(route: re.Match[str]) -> str:
         pairs = pairwise(route[2].split("/"))
-        return route[1] + "".join(f"/{VALUE if may_name_person(*it) else it[1]}" for it in pairs)
+        return route[1] + "".join(
+            f"/{hide(it[1]) if may_name_person(*it) else it[1]}" for it in pairs
+        )
 
     return _ROUTE.sub(masked, text)
 

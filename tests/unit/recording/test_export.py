@@ -136,6 +136,19 @@ def test_the_free_text_of_a_log_is_replaced(exported):
     assert re.search(rb"LookupError: payments has no \w+ Xq\w+ Xq\w+", bytes(found.value))
 
 
+def test_a_name_in_a_route_has_one_stand_in(exported):
+    routes = ("GET /customers/okonkwo", "GET /customers/lindqvist", "GET /customers/:id")
+    report = [{"route": it, "summary": f"Requests for {it} fail."} for it in routes]
+    (first, *_), value = exported.inputs, msgspec.Raw(msgspec.json.encode(report))
+
+    (found,) = redacted(replace(exported, inputs=(replace(first, value=value),))).inputs
+
+    shown = msgspec.json.decode(found.value)
+    assert not re.search(rb"okonkwo|lindqvist", bytes(found.value))
+    assert (len({it["route"] for it in shown}), shown[2]) == (3, report[2])
+    assert all(it["route"] in it["summary"] for it in shown)
+
+
 def test_a_plan_with_a_users_command_survives_the_redaction(exported):
     action = RunCommand("payments", "clear", hashlib.sha256(b"settings").digest()[:16])
     entry, submission, proposal = next(

@@ -61,6 +61,7 @@ def test_a_recording_is_what_was_seen(buffer_file: Path, tmp_path: Path) -> None
     )
     read = recording.read(found.folder)
     assert (read.id, read.step_s) == ("incident-7", 1.0)
+    assert found.folder.stat().st_mode & 0o077 == 0
     assert ("orders", "payments") in read.calls
     told = list(read.points())
     requests = [
