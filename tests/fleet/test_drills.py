@@ -194,8 +194,9 @@ def test_every_run_has_every_field_with_its_type(drills: Drills) -> None:
 
 def test_faults_are_detected_and_fixed_without_losing_an_order(drills: Drills) -> None:
     for run in drills.runs[:2]:
-        order = [run[f"{name}_s"] for name in ("impact", "detect", "decide", "act")]
-        assert order == sorted(order), run
+        assert 0 < run["detect_s"] <= run["decide_s"] <= run["act_s"], run
+        # A process's exit can be detected before the first request fails.
+        assert 0 <= run["impact_s"] <= run["act_s"], run
         assert run["recovered"], run
         assert run["recover_s"] > run["impact_s"]
         assert not run["fault_present_at_recovery"]
