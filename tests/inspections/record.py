@@ -19,6 +19,8 @@ from lab.scorecard.installed_product import ON_HOST
 from lab.scorecard.visitors import Visitors
 
 EFFECT_S, SETTLE_S, RECOVERY_S, VISIT_S, COMMAND_S = 20, 6, 60, 4, 300
+LEAD_IN_S = 30
+"""The first requests in an access log become its baseline, so they must be healthy."""
 
 
 def is_served(fleet):
@@ -63,6 +65,7 @@ def record(fleet, name):
 def play(fleet, names):
     """Run inside the fleet. A fault that fails no visit in time is left out."""
     assert becomes(fleet, True, RECOVERY_S), "the fleet does not serve its visitors"
+    assert not becomes(fleet, False, LEAD_IN_S), "the fleet fails without a fault"
     if not names or "healthy" in names:
         record(fleet, "healthy")
     faults = (it.name for it in fleet.scenes if isinstance(it, FaultScene) and not it.is_slow)
