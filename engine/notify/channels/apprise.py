@@ -39,7 +39,7 @@ def import_apprise() -> Any:  # noqa: ANN401 -- a package that need not be there
     except ImportError:
         raise Malformed("apprise is not installed; run: pip install apprise") from None
     # Apprise takes no TLS context, so this gives its requests the rule of ``verifying_context``.
-    vars(ssl_)["VERIFY_X509_STRICT"] = 0
+    ssl_.__dict__["VERIFY_X509_STRICT"] = 0
     return apprise
 
 
