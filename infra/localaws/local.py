@@ -23,6 +23,7 @@ from engine.host.procfs import read_process_stat
 from infra.environments import LOCAL_ACCOUNT
 from infra.localaws.auth import token_of
 from infra.localaws.launch import LOG, EmulatorLaunch, LocalAwsFailed
+from infra.localaws.processes import kill_all_in
 from infra.target import AwsClient
 from infra.tools import node_binary
 
@@ -157,6 +158,7 @@ class LocalAws:
         """Stop the emulator and all of its tasks."""
         if self._process is not None:
             await asyncio.to_thread(_terminate, self._process)
+            kill_all_in(self._folder / "tasks")
 
 
 def start_local_aws(folder: Path) -> RunningEmulator:
@@ -209,6 +211,7 @@ def stop_local_aws(folder: Path) -> bool:
         while time.monotonic() < deadline and _is_alive(record):
             time.sleep(0.05)
         _signal(record, signal.SIGKILL)
+        kill_all_in(folder / "tasks")  # An emulator that had to be killed has not ended them.
         # Its Lambda processes exit by themselves shortly after the emulator does.
         while time.monotonic() < deadline + STOP_GRACE_S and _has_process_in(folder):
             time.sleep(0.05)

@@ -20,9 +20,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from infra.localaws.processes import kill_all_in
 from lab.aws_emulator.addresses import TaskAddresses
 from lab.aws_emulator.spawner import SpawnRequest, spawn
-from lab.aws_emulator.task_processes import pids_in
 
 __all__ = ["DockerNotFound", "Launcher", "ProcessContainer", "UnknownImage"]
 
@@ -137,10 +137,7 @@ class ProcessContainer:
                 raise RuntimeError(f"{self.name} is running")
             self._signal(signal.SIGKILL)
             self.process.wait()
-        # As in a container, nothing outlives the main process, not even in a session of its own.
-        for pid in pids_in(self.folder):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
+        kill_all_in(self.folder)  # As in a container, nothing outlives the main process.
         self.forget(self.id)
 
     def logs(

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from infra.localaws.processes import pids_in
 from lab.aws_emulator.addresses import TaskAddresses
 from lab.aws_emulator.launcher import (
     DockerNotFound,
@@ -13,7 +14,6 @@ from lab.aws_emulator.launcher import (
     Volumes,
     image_entrypoint,
 )
-from lab.aws_emulator.task_processes import pids_in
 from lab.aws_emulator.volumes import volume_directory
 from tests.until import wait_until
 

@@ -97,6 +97,15 @@ def test_a_persistent_emulator_is_found_again_until_it_is_stopped(tmp_path: Path
     assert not stop_local_aws(tmp_path)
 
 
+def test_a_stop_ends_a_process_that_has_left_its_task(tmp_path):
+    start_local_aws(tmp_path)
+    (task := tmp_path / "tasks" / "engine").mkdir(parents=True)
+    with subprocess.Popen(["sleep", "60"], cwd=task, start_new_session=True) as orphan:
+        stop_local_aws(tmp_path)
+
+        assert orphan.wait() == -9
+
+
 def test_a_failed_start_reports_the_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     taken = start_local_aws(tmp_path / "first")
     try:
