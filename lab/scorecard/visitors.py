@@ -5,7 +5,6 @@ import base64
 import itertools
 import random
 import re
-import ssl
 import time
 from collections import deque
 from collections.abc import Sequence
@@ -14,6 +13,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
+from engine.core.net.tls_client import verifying_context
 from lab.scorecard.fleets import Fleet, Journey
 from lab.scorecard.judge import SERVED_FOR_S
 from lab.scorecard.recording import SERVED, Visit
@@ -33,7 +33,7 @@ class Visitors:
 
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
-        self._tls = ssl.create_default_context(cafile=fleet.ca_file or None)
+        self._tls = verifying_context(fleet.ca_file or None)
         self._visits: deque[asyncio.Task[Visit]] = deque(maxlen=MAX_VISITS)
         self._journeys = [it for it in fleet.visit for _ in range(it.weight)]
         self._address_rng = random.Random(0)

@@ -9,6 +9,7 @@ from aiohttp import web
 from lab.scorecard import visitors
 from lab.scorecard.fleets import Fleet, Journey
 from lab.scorecard.visitors import Visitors
+from tests import tls_sites
 
 
 class Site:
@@ -103,3 +104,13 @@ async def test_an_extra_round_makes_every_kind_of_visit_and_counts(site, monkeyp
     first, second, _ = made = crowd.since(0)
     assert [(it.journey, it.result) for it in made] == [("a", "ok"), ("b", "500"), ("b", "500")]
     assert second.started_at - first.started_at >= 0.045
+
+
+async def test_visitors_trust_the_fleets_simple_authority(tmp_path):
+    authority, journey = tls_sites.Authority(tmp_path), Journey("home", "/")
+    authority.issue("localhost")
+    async with tls_sites.site(tls_sites.responds(), authority.context) as port:
+        url = f"https://localhost:{port}"
+        fleet = Fleet("test", url, 1, (journey,), ca_file=str(authority.ca_file))
+
+        assert not (await Visitors(fleet).visit(journey)).failed
