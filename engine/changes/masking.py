@@ -1,8 +1,9 @@
 """Masks the secrets in configuration files and variables, line by line. No I/O.
 
 A value is secret because of its name, its place or its form, or because it is not known to be
-harmless. Diffs and the undo guard apply the same rules. Among the arguments of a directive, they
-cannot tell an ordinary word from a keyword if nothing around it suggests a password.
+harmless. Diffs and the undo guard apply the same rules, but only a diff masks an unknown word that
+is a setting's whole value. Among the arguments of a directive, neither can tell an ordinary word
+from a keyword if nothing around it suggests a password.
 """
 
 import re
