@@ -293,6 +293,10 @@ def with_files(
     is_minor = is_fast and 10 * shown[0].size_bytes < by_size[0].size_bytes
     if spool and spool.size_bytes > max(2 * grown, finding.limit // 240):
         lead, is_minor = _growing(spool), _outweighs(by_size[0], spool)
+        # The first search measures no growth, so a larger file that is in use may be what grows.
+        if rival := _larger_written_file(by_size, new, spool):
+            lead = f"Written recently: {_file(rival)} and {_directory(spool)}"
+            is_minor = is_minor and rival != by_size[0]
     # A file that was written at once shows no growth, but may be what has filled the disk.
     if finding.check == FULL.id and is_minor:
         lead = f"Largest file: {_file(by_size[0])}. {lead}"
@@ -326,9 +330,29 @@ def _outweighs(file: FileUsage, new: NewFiles) -> bool:
     return file.size_bytes > 10 * new.size_bytes
 
 
+def _larger_written_file(
+    by_size: Sequence[FileUsage], new: Sequence[NewFiles], spool: NewFiles
+) -> FileUsage | None:
+    """Return the largest file that exceeds ``spool`` and may be among another directory's new files."""
+    written = {it.directory: it.size_bytes for it in new}
+    return next(
+        (
+            it
+            for it in by_size
+            if spool.size_bytes < it.size_bytes <= 2 * written.get(posixpath.dirname(it.path), 0)
+            and posixpath.dirname(it.path) != spool.directory
+        ),
+        None,
+    )
+
+
 def _growing(new: NewFiles) -> str:
+    return f"Growing fastest: {_directory(new)}"
+
+
+def _directory(new: NewFiles) -> str:
     written = f"{counted(new.count, 'file')} with {size(new.size_bytes)}"
-    return f"Growing fastest: {new.directory} ({written} written within an hour)"
+    return f"{new.directory} ({written} written within an hour)"
 
 
 def _urgency(finding: CheckFinding) -> tuple[bool, FindingSeverity]:

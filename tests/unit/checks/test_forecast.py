@@ -156,6 +156,15 @@ def test_a_directory_of_many_new_files_is_named_instead_of_the_largest_file(tmp_
     assert f"{spool} (30 files" in with_new_files(found, new).summary
 
 
+def test_a_large_log_in_use_is_named_before_its_growth_has_been_measured():
+    found = replace(filling("/var/log", 80), limit=128 << 20)
+    files = [FileUsage("/var/log/old.tar", 60 << 20), FileUsage("/var/log/app/debug.log", 40 << 20)]
+    new = [NewFiles("/var/log/journal", 8, 12 << 20), NewFiles("/var/log/app", 2, 39 << 20)]
+    summary = with_files(found, files, new).summary
+    assert "Written recently: /var/log/app/debug.log (40.0 MiB) and /var/log/journal (8" in summary
+    assert "Growing fastest" not in summary
+
+
 def test_a_few_new_files_do_not_hide_the_dump_that_has_filled_the_disk():
     full = replace(filling("/var/db", 80), check=FULL.id, limit=400 << 20)
     dump, tables = FileUsage("/var/db/dump.sql", 300 << 20), NewFiles("/var/db/base", 92, 4 << 20)
