@@ -167,7 +167,7 @@ class StoreCollector[ConnectionT: StoreConnection](Collector):
         )
         self.store = access.describe()
         try:
-            self._open = (access, self._connect(access, context.now_ms))
+            self._open = (access, self._connect(access, context))
             return self.read(self._open[1], access, context)
         except StoreError as error:
             self.close()
@@ -194,10 +194,14 @@ class StoreCollector[ConnectionT: StoreConnection](Collector):
         own = (it for it in context.services if it.name == self.service and it.pids)
         return any(find_server(it, context.services) for it in own)
 
-    def _connect(self, access: StoreAccess, now_ms: int) -> ConnectionT:
-        logins = access.account_logins() + access.administrator_logins()
+    def _connect(self, access: StoreAccess, context: CheckContext) -> ConnectionT:
+        logins, now_ms = access.account_logins() + access.administrator_logins(), context.now_ms
         earlier = self._failure if self._failure and self._failure.logins == logins else None
-        if earlier is not None and earlier.since_ms <= now_ms < earlier.retry_ms:
+        # An anonymous attempt cannot lock an account, and shows whether the store is full.
+        is_anonymous = not any(it.user or it.password for it in logins)
+        is_denied = earlier is not None and isinstance(earlier.error, AccessDeniedError)
+        is_urgent = context.deep and is_anonymous and is_denied and CONNECTIONS.id in self.checks
+        if earlier is not None and earlier.since_ms <= now_ms < earlier.retry_ms and not is_urgent:
             raise earlier.error.with_traceback(None)
         self._failure = None
         try:

@@ -97,6 +97,15 @@ def test_a_server_that_refuses_the_monitor_as_full_is_a_finding(client, monitor)
     assert monitor.find("datastore.connections").severity is FindingSeverity.CRITICAL
 
 
+def test_a_full_server_is_a_finding_during_an_incident_without_an_account(client, monitor):
+    client.config_set("requirepass", "secret")
+    monitor.collectors = monitor.collectors[:1]
+    with pytest.raises(CheckUnavailableError):
+        monitor.run()
+    client.config_set("maxclients", 1)
+    assert monitor.find("datastore.connections", deep=True).severity is FindingSeverity.CRITICAL
+
+
 def test_a_script_that_does_not_end_is_critical(server, client, monitor):
     client.config_set("lua-time-limit", 10)
     monitor.collectors = monitor.collectors[:1]
