@@ -27,7 +27,7 @@ from engine.core.redaction.values import (
     is_harmless_variable,
     mask_unknown,
     mask_urls,
-    mask_word_setting,
+    mask_word_settings,
     unknown_values,
 )
 from engine.core.types import ChangeKind
@@ -197,7 +197,7 @@ class LineMasker:
         text = self._redact(text)
         if self._kind is ChangeKind.SCHEMA or _PRIVATE_MODE.fullmatch(text):
             return text
-        return mask_word_setting(mask_unknown(text))
+        return mask_word_settings(mask_unknown(text))
 
 
 def secrets_in(

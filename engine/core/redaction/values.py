@@ -89,12 +89,12 @@ _PATH_KEY = re.compile(r"(?<=/)(?=[A-Za-z\d]*?[A-Za-z]\d+[A-Za-z])[A-Za-z\d]{6,}
 _USUAL_CHOICE = re.compile(
     r"(?i)staging|sandbox|preview|canary|nightly|hourly|weekly|monthly|verbose|strict|lenient|relaxed|compact|classic|modern"
     r"|medium|eleven|twelve|fifteen|twenty|thirty|hundred|english|german|french|spanish|gevent|eventlet|prefork|brotli"
-    r"|journal|reboot|websecure"
+    r"|journal|reboot|websecure|ondemand|everysec|deployment"
 )
 """The values of settings that are not in the vocabulary of errors."""
 _WORD_SETTING = re.compile(
-    r"""(?:.*[\s"'$\[])?(?P<name>[A-Za-z_][\w.-]*+)["'\]]*+ *+(?:=>?|:(?=[ "'])) *+["']?"""
-    rf"""(?P<value>[A-Za-z]{{{MIN_SECRET_CHARS},}}+|\d{{{MIN_SECRET_CHARS},}}+)["']?[,;]? *+(?:(?:#|//).*)?"""
+    r"""(?P<head>(?<![\w.])(?P<name>[^\W\d][\w.-]*+)["'\]]*+\s*+(?::=|=>?|:(?=[\s"']))\s*+["']?)"""
+    rf"""(?P<value>[^\W\d_]{{{MIN_SECRET_CHARS},}}+|\d{{{MIN_SECRET_CHARS},}}+)(?=["']?\s*+(?:[,;}}#]|/[/*]|$))"""
 )
 
 
@@ -109,14 +109,15 @@ def is_harmless_variable(name: str, value: str) -> bool:
     return not value.isalpha() or is_technical(value) or bool(_USUAL_CHOICE.fullmatch(value))
 
 
-def mask_word_setting(line: str) -> str:
-    """Mask a setting whose whole value is one word or number, if a variable would be masked."""
-    found = _WORD_SETTING.fullmatch(line)
-    if not found or announces_identifier(found["name"]):
-        return line
-    if is_harmless_variable(found["name"], found["value"].lower()):
-        return line
-    return line[: found.start("value")] + MASK + line[found.end("value") :]
+def mask_word_settings(line: str) -> str:
+    """Mask each setting whose whole value is one word or number, if a variable would be masked."""
+
+    def shown(found: re.Match[str]) -> str:
+        name, value = found["name"], found["value"].lower()
+        is_harmless = announces_identifier(name) or is_harmless_variable(name, value)
+        return found[0] if is_harmless else found["head"] + MASK
+
+    return _WORD_SETTING.sub(shown, line)
 
 
 def mask_urls(text: str, hide: Hider = lambda _: MASK, *, is_variable: bool = False) -> str:

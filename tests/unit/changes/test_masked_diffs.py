@@ -382,7 +382,7 @@ def test_json_on_one_line_is_indented_only_to_a_limited_depth(depth, lines):
     assert len(showable_lines(part)) == lines
 
 
-@pytest.mark.parametrize("value", ["sunflower", "Sunflower", "4829175"])
+@pytest.mark.parametrize("value", ["sunflower", "Sonnenblüte", "4829175"])
 @pytest.mark.parametrize(
     "template",
     [
@@ -391,6 +391,12 @@ def test_json_on_one_line_is_indented_only_to_a_limited_depth(depth, lines):
         '"wachtwoord": "§",',
         "$cfg['clave'] = '§'; // prod",
         "'mdp' => '§',",
+        "zugang\t=\t§\t# prod",
+        "zugang = § ; prod",
+        "zugang = § # host = localhost",
+        "пароль := §",
+        "$cfg->clave = '§';",
+        "db: {zugang: §, port: 1}",
     ],
 )
 def test_a_word_under_an_unknown_setting_is_masked(template, value):
