@@ -91,7 +91,7 @@ def uninstall_engine(config: Path) -> int:
 
     paths = DataPaths(data_dir_for(config))
     beside = leftovers.instance_files(paths)
-    left = [str(it) for it in (config, paths.root, *beside) if it.exists()]
+    left = [str(it) for it in (config, paths.root, *beside) if leftovers.may_exist(it)]
     if left:
         print(f"not removed (settings, ledger, keys and tokens): {', '.join(left)}")
         print(_how_to_remove(config, left))

@@ -22,16 +22,23 @@ from engine.incidents.runbooks.keyword_search import index_path
 from engine.notify.secrets import Secrets, used_secrets
 from engine.stream.local_instances import registered
 
-__all__ = ["instance_files", "secret_copies", "shared_directories"]
+__all__ = ["instance_files", "may_exist", "secret_copies", "shared_directories"]
 
 
 def instance_files(paths: DataPaths) -> list[Path]:
     """Return the files that belong only to the given instance but are outside its data directory."""
     found = [*_databases(paths), *registered(paths)]
-    if paths.genesis.exists():
-        with suppress(Malformed):
-            found.append(trust_directory() / f"{genesis.read(paths.genesis).cluster.hex()}.json")
+    with suppress(Malformed):
+        found.append(trust_directory() / f"{genesis.read(paths.genesis).cluster.hex()}.json")
     return sorted(it for it in found if it.exists())
+
+
+def may_exist(path: Path) -> bool:
+    """Check whether ``path`` exists, or is hidden from this user."""
+    try:
+        return StrictPath(path).exists()
+    except PermissionError:
+        return True
 
 
 def secret_copies(config: Path, paths: DataPaths) -> Iterator[tuple[Path, str]]:

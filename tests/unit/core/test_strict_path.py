@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from engine.cli.leftovers import secret_copies
+from engine.cli import install
 from engine.core.io.strict_path import StrictPath
 from engine.core.paths import DataPaths
 from engine.incidents.postmortem.history import ledger_at
@@ -48,10 +48,17 @@ def test_a_closed_data_directory_is_not_empty(tmp_path):
                 question()
 
 
-def test_an_uninstall_names_the_copies_of_secrets_that_it_cannot_see(tmp_path):
-    paths = DataPaths(tmp_path).make()
+def test_an_uninstall_names_the_copies_of_secrets_that_it_cannot_see(tmp_path, monkeypatch, capsys):
+    paths = DataPaths(tmp_path / "data").make()
+    monkeypatch.setattr(install.install_systemd, "remove", lambda _: True)
+    monkeypatch.setattr(install.install_containers, "remove", lambda _: [])
+    monkeypatch.setattr(install, "data_dir_for", lambda _: paths.root)
+    install.uninstall_engine(tmp_path / "settings.toml")  # Another user may be unable to import.
+    assert str(paths.saved_states) not in capsys.readouterr().out
 
     with denied(tmp_path):
-        places = dict(secret_copies(tmp_path / "settings.toml", paths))
+        assert install.uninstall_engine(tmp_path / "settings.toml") == 0
 
-    assert {paths.saved_states, paths.credentials, tmp_path / "settings.toml"} <= places.keys()
+    printed = capsys.readouterr().out
+    for place in (paths.saved_states, paths.credentials, tmp_path / "settings.toml"):
+        assert f"  {place}: " in printed
