@@ -26,7 +26,7 @@ from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
 from engine.incidents.postmortem.escaping import plain
-from engine.notify.engine_status import FAILING_CHANNEL
+from engine.notify.engine_status import FAILING_CHANNEL, FAILING_HANDOVER
 from engine.server.actuator.actuator_status import wait_for_actuator
 from engine.server.views.notifier_client import NOTIFIER_SILENT, notify_settings_of
 from engine.stream import legacy_rows
@@ -299,7 +299,7 @@ def _check_notifications(paths: DataPaths, notices: Sequence[str]) -> DoctorFind
         unusable := unusable_secret(orders.tell, lock_holder_pid(paths.teller), referenced)
     ):
         return unusable
-    if failing := [plain(it) for it in notices if it.startswith(FAILING_CHANNEL)]:
+    if failing := [plain(it) for it in notices if FAILING_CHANNEL in it or FAILING_HANDOVER in it]:
         retry = f"repair the channel, then run {COMMAND} notify test"
         return DoctorFinding("notifications", DoctorStatus.MISSING, "; ".join(failing), retry)
     return DoctorFinding("notifications", DoctorStatus.OK, f"sent through {', '.join(orders.ways)}")

@@ -445,6 +445,8 @@ class ChannelTest(msgspec.Struct, frozen=True):
 
 FAILING_CHANNEL = "notifications via"
 """The start of the notice about a channel whose deliveries fail."""
+FAILING_HANDOVER = "escalation NOT delivered"
+"""Part of the notice about a failed delivery to the ``[handover]`` command or webhook."""
 
 
 class NotifierReply(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -36,7 +36,12 @@ from engine.notify.channels.telegram_responses import TelegramResponseListener
 from engine.notify.delivery import DeliveryMode
 from engine.notify.dispatcher import ChannelProfile, Dispatcher
 from engine.notify.engine_socket import serve_engine
-from engine.notify.engine_status import FAILING_CHANNEL, EngineStatusReport, NotifierReply
+from engine.notify.engine_status import (
+    FAILING_CHANNEL,
+    FAILING_HANDOVER,
+    EngineStatusReport,
+    NotifierReply,
+)
 from engine.notify.heartbeat import Heartbeat
 from engine.notify.journal import DeliveryJournal, open_journal
 from engine.notify.message import NotificationMessage, message_of
@@ -357,7 +362,7 @@ class Notifier:
             return ()
         newest = alarms[-1]
         if why := "; ".join(it.why for it in senders if it.why):
-            return (f"{newest.id}: escalation NOT delivered: {why}",)
+            return (f"{newest.id}: {FAILING_HANDOVER}: {why}",)
         message = message_of(newest, situation.fleet, situation.cluster)
         is_told = newest.id in self._told_before or all(it.has(message) for it in senders)
         return (f"{newest.id}: escalation delivered",) if is_told else ()

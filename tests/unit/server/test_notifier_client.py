@@ -16,6 +16,7 @@ from engine.core.process.instance_lock import try_lock
 from engine.notify.engine_socket import serve_engine
 from engine.notify.engine_status import (
     FAILING_CHANNEL,
+    FAILING_HANDOVER,
     CurrentUserImpact,
     EngineStatusReport,
     EscalationAlarm,
@@ -121,13 +122,19 @@ async def test_a_suspended_notifier_fails_doctor_and_is_killed(
             notifier.kill()
 
 
-def test_doctor_reports_a_channel_whose_deliveries_fail(tmp_path):
+@pytest.mark.parametrize(
+    "notice",
+    [
+        f"{FAILING_CHANNEL} webhook have FAILED since 14:15 UTC: cannot connect",
+        f"a1: {FAILING_HANDOVER}: cannot connect",
+    ],
+)
+def test_doctor_reports_a_channel_whose_deliveries_fail(tmp_path, notice):
     paths = DataPaths(tmp_path).make()
     paths.teller.mkdir(exist_ok=True)
     paths.tell.write_text('[tell]\nwebhook = "https://hooks.example.test/"\n')
     paths.policy.write_text("")
     assert try_lock(paths.teller)
-    notice = f"{FAILING_CHANNEL} webhook have FAILED since 14:15 UTC: cannot connect"
 
     working, failing = (doctor_instance._check_notifications(paths, it) for it in ((), (notice,)))
 
