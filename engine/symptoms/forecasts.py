@@ -4,6 +4,7 @@ from collections.abc import Collection
 
 import msgspec
 
+from engine.checks.datastores.freed_connections import FREED_CONNECTIONS
 from engine.checks.host.forecast import MINUTE_MS, NEARLY_FULL_SHARE, RELIEF_SHARE, URGENT_SHARE
 from engine.checks.host.leaks import LEAK
 from engine.checks.host.postponed import POSTPONED
@@ -21,6 +22,8 @@ HORIZON_MS = 600_000
 """The swarm acts on a limit that is reached within this time. Later ones only cause a warning."""
 FORECAST_PERMILLE = 900
 """The likelihood that a forecast comes true: the precision measured in ``docs/design/detection.md``."""
+POSTPONED_LEAKS = frozenset({POSTPONED.id, FREED_CONNECTIONS.id})
+"""The checks whose warnings keep an incident open."""
 
 
 class LimitForecast(msgspec.Struct, frozen=True):
@@ -54,7 +57,7 @@ def has_leak_finding(window: SlidingWindow, service: ServiceName, now_ms: int) -
 def has_postponed_leak(window: SlidingWindow, services: Collection[str], now_ms: int) -> bool:
     """Check whether one of ``services`` has a postponed leak that is not known to have ended."""
     return any(
-        it.check.id == POSTPONED.id and not {it.service, *it.affected}.isdisjoint(services)
+        it.check.id in POSTPONED_LEAKS and not {it.service, *it.affected}.isdisjoint(services)
         for it in window.checks.uncleared(now_ms)
     )
 

@@ -6,6 +6,7 @@ from engine.checks.datastores import connections, counters, latency, locks, repl
 from engine.checks.datastores.accounts import signal_statement
 from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
 from engine.checks.datastores.fix_targets import SignalRight
+from engine.checks.datastores.freed_connections import FREED_CONNECTIONS
 from engine.checks.datastores.read_only import READ_ONLY, WriteHistory, WriteState
 from engine.checks.datastores.replication import ReplicationState
 from engine.checks.datastores.sessions import Session
@@ -25,6 +26,7 @@ FIX_PERMISSION = Check(
 DATABASE_CHECKS = (
     locks.BLOCKED,
     connections.CONNECTIONS,
+    FREED_CONNECTIONS,
     sessions.LONG_TRANSACTION,
     sessions.SLOW_QUERIES,
     FIX_PERMISSION,

@@ -26,12 +26,12 @@ GONE_MS = 10 * MINUTE_MS
 
 POSTPONED = Check(
     id="process.leak_postponed",
-    title="A fix has only postponed a leak",
-    why="The limit will be reached again, unless the growth ends.",
+    title="A restart has only postponed a leak",
+    why="The new process will reach the limit too, unless the growth ends.",
     condition="The finding is a warning from the restart of a process that was running out of "
     "memory, open files or threads, until its successor grows at less than a quarter of that rate. It "
-    "keeps the incident open. The same holds after a client's leaked connections to a data store were freed.",
-    unit="bytes, files, threads or connections in use",
+    "keeps the incident open.",
+    unit="bytes, files or threads in use",
     permission="root access, or the same OS user as the service",
     role=CheckRole.SYMPTOM,
     fault=FaultKind.LEAK,

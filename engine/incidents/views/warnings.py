@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Iterable, Mapping
 
-from engine.checks.host.postponed import POSTPONED
 from engine.checks.registry import CHECKS
 from engine.checks.work import JOB_CHECK_IDS
 from engine.consensus.cluster.finding_refs import finding_digest, machine_subject
@@ -16,6 +15,7 @@ from engine.stream.mutes import short_id
 from engine.stream.state import WarningRow
 from engine.summary.findings import ledger_findings, registry_finding
 from engine.summary.names import labelled_finding
+from engine.symptoms.forecasts import POSTPONED_LEAKS
 from engine.symptoms.mute_targets import warning_key
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -64,7 +64,9 @@ def active_warnings(
             or finding.service in troubled
             or (not finding.service and machine_subject(node) in subjects)
             or _is_in_maintenance(shown, council)
-            or (finding.check == POSTPONED.id and digest.hex() in cleared)  # It ends an incident.
+            or (
+                finding.check in POSTPONED_LEAKS and digest.hex() in cleared
+            )  # It ends an incident.
         )
         found.setdefault(key, ActiveWarning(key, shown, is_muted, is_incident))
     return tuple(found.values())[:MAX_WARNINGS]

@@ -7,6 +7,7 @@ import msgspec
 
 from engine.checks.datastores import connections, latency, replication
 from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
+from engine.checks.datastores.freed_connections import FREED_CONNECTIONS
 from engine.checks.datastores.read_only import READ_ONLY, WriteHistory, WriteState
 from engine.checks.datastores.replication import ReplicationLink, ReplicationState
 from engine.checks.datastores.sessions import Session
@@ -35,6 +36,7 @@ REDIS_CHECKS = (
     SLOW_COMMANDS,
     connections.CONNECTIONS,
     connections.CONNECTION_LEAK,
+    FREED_CONNECTIONS,
     READ_ONLY,
     replication.REPLICATION,
     latency.RESPONSE_TIME,

@@ -279,3 +279,22 @@ def test_a_database_that_was_full_before_monitoring_began_is_not_restarted():
     assert planned() is not None
     site.find(CHECKS["datastore.connections"], DB, preexisting=True)
     assert planned() is None
+
+
+def test_a_leak_that_returns_after_its_connections_were_closed_is_escalated():
+    site = DatabaseSite()
+    for count in range(3, 33):
+        site.show(connections("report", count), 4)
+    assert [type(it) for it in site.awaited.actions] == [CloseIdleConnections]
+    site.harness.key = site.incidents[0].key
+    site.harness.approve()
+    site.show(connections("report", 32), 3)
+    site.harness.act()
+
+    for count in range(3, 25):
+        site.show(connections("report", count), 4)
+    assert [it.status for it in site.incidents] == [IncidentStatus.ACTED]
+
+    for count in range(25, 40):
+        site.show(connections("report", count), 6)
+    assert [it.status for it in site.incidents] == [IncidentStatus.HANDED_OVER]

@@ -3,6 +3,7 @@
 import pytest
 
 from engine.checks.datastores.connections import CONNECTION_LEAK
+from engine.checks.datastores.freed_connections import FREED_CONNECTIONS
 from engine.checks.host.disks import DELETED_LOG, FILLING
 from engine.checks.host.leaks import LEAK
 from engine.checks.host.postponed import POSTPONED
@@ -96,7 +97,7 @@ def test_a_restart_does_not_resolve_a_leak_of_connections():
     site = site_with(CONNECTION_LEAK, REDIS, (WEB,))
     restart_during_leak(site)
     site.heal()
-    site.find(POSTPONED, REDIS, affected=(WEB,), severity=FindingSeverity.WARNING)
+    site.find(FREED_CONNECTIONS, REDIS, affected=(WEB,), severity=FindingSeverity.WARNING)
     site.run(600, step_s=5)
     assert [it.status for it in site.incidents] == [IncidentStatus.ACTED]
 

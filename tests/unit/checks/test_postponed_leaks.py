@@ -84,7 +84,7 @@ def postponed_connections(counts, *, is_active=False):
     for at, used in enumerate(counts):
         sessions = [Session(id=it, service="web", is_active=is_active) for it in range(used)]
         findings = history.findings(store, ConnectionUsage(used, 100), sessions, 5_000 * at)
-        found.append([it.affected for it in findings if it.check == "process.leak_postponed"])
+        found.append([it.affected for it in findings if it.check == "datastore.leak_postponed"])
     return found
 
 
@@ -94,6 +94,15 @@ def postponed_connections(counts, *, is_active=False):
 def test_freed_connections_stay_reported_while_their_leak_goes_on(leak):
     found = postponed_connections([*leak, *leak])
     assert found == [[]] * len(leak) + [[("web",)]] * len(leak)
+
+
+@pytest.mark.parametrize(
+    "before",
+    [[*range(20, 85), 64, 65, 44, 45], [*range(10, 101, 6), *[100] * 200]],
+    ids=["rolling restart", "full for long"],
+)
+def test_a_leak_is_remembered_until_its_connections_are_freed(before):
+    assert postponed_connections([*before, *range(20, 80, 3)])[-1] == [("web",)]
 
 
 def test_the_report_ends_once_the_connections_have_levelled_off():
