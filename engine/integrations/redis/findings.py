@@ -222,6 +222,9 @@ def _save_findings(store: Store, reading: RedisReading) -> list[CheckFinding]:
     failed = next((it for field, it in steps.items() if reading.info.text(field) == "err"), "")
     if not failed:
         return []
+    # Once the cause is gone, Redis still rejects writes until its next snapshot, which can take an hour.
+    needs_snapshot = reading.rejects_writes and reading.info.text("rdb_last_bgsave_status") == "err"
+    command = ("bgsave",) if needs_snapshot else ("info", "persistence")
     return [
         store.finding(
             SAVES,
@@ -229,7 +232,7 @@ def _save_findings(store: Store, reading: RedisReading) -> list[CheckFinding]:
             f"{store.service} failed to {failed}"
             + (" and rejects all writes." if reading.rejects_writes else ".")
             + (f" It cannot write to {reading.unwritable}." if reading.unwritable else ""),
-            command=store.command("info", "persistence"),
+            command=store.command(*command),
             value=reading.info.number("rdb_changes_since_last_save"),
         )
     ]

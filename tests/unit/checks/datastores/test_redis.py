@@ -80,6 +80,7 @@ def test_a_failed_save_that_stops_writes_is_critical(client, monitor, tmp_path):
     until(lambda: client.info()["rdb_last_bgsave_status"] == "err")
     (finding,) = monitor.alerts()
     assert (finding.check, finding.severity) == ("redis.saves", FindingSeverity.CRITICAL)
+    assert finding.next_command.endswith(" bgsave")
 
 
 def test_a_former_primary_that_rejects_writes_is_critical(client, monitor):
