@@ -29,13 +29,15 @@ from engine.core.types import (
 )
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.discovered import DiscoveredService, kind_of, service_kind
-from engine.remediation.resources.bindings import Binding, has_no_manager
+from engine.remediation.resources.bindings import Binding, has_no_manager, is_process_without_port
 from engine.topology.model import Connection, Omission, Provenance
 from engine.topology.references import References
 
 JOIN_AFTER_S = 20.0
 AD_HOC_JOIN_AFTER_S = 600.0
 """How long something must run that may be a one-off task, such as a server in somebody's terminal."""
+TASK_JOIN_AFTER_S = 6 * 3_600.0
+"""The same for a process without a manager or a port. The end of a dump or a report must not page."""
 UNDEFINED_FOR_S = 6.0
 """How long a unit or program must be undefined. Unlike a container, a deployment does not delete it."""
 CALLS_AFTER_S = 60.0
@@ -207,12 +209,14 @@ def _is_defined(binding: Binding | None) -> bool:
 
 
 def _join_wait_s(workload: str, scan: HostScan, references: References | None) -> float:
+    if is_process_without_port(binding_of(scan.found[workload].resource)):
+        return TASK_JOIN_AFTER_S
     is_ad_hoc = workload in scan.ad_hoc and not _is_called(scan.found[workload], references)
     return AD_HOC_JOIN_AFTER_S if is_ad_hoc else JOIN_AFTER_S
 
 
 def _postponement(service: str, wait_s: float, *, is_flapping: bool) -> Omission:
-    why = "It has come and gone repeatedly" if is_flapping else "It runs in an interactive session"
+    why = "It has come and gone repeatedly" if is_flapping else "It may be a one-off task"
     return Omission(service, f"{why}, so it joins when it has run for {wait_s / 60:g} minutes.")
 
 

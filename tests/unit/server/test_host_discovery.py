@@ -395,7 +395,7 @@ async def test_the_end_of_an_unused_process_in_a_terminal_is_a_stop_also_after_a
 ):
     host.configure(f"[checks]\nhost = false\n{WEB}{DB}")
     host.start("chat", type="process", program="node", port=port)
-    await host.after()
+    await host.after(7 * 3_600)
     references = References(configured=WEB_TO_CHAT if is_called else frozenset())
     monkeypatch.setattr(MachineMonitor, "references", references)
     paths, clock = DataPaths(tmp_path / "data"), SystemClock()
@@ -489,6 +489,15 @@ async def test_a_process_that_has_ended_stays_although_nothing_uses_it(host):
     host.delete("chat")
 
     assert "chat" in await host.after(3_600)
+
+
+async def test_a_script_that_uses_a_data_store_for_an_hour_never_joins(host):
+    host.start("report", type="process", program="php")
+    assert await host.after(3_600) == {"web", "db"}
+    assert [it.subject for it in host.watch.omissions] == ["report"]
+    host.delete("report")
+
+    assert await host.after(60) == {"web", "db"}
 
 
 async def test_a_process_in_a_terminal_joins_late_unless_a_service_calls_it(host):
