@@ -64,9 +64,8 @@ def active_warnings(
             or finding.service in troubled
             or (not finding.service and machine_subject(node) in subjects)
             or _is_in_maintenance(shown, council)
-            or (
-                finding.check in POSTPONED_LEAKS and digest.hex() in cleared
-            )  # It ends an incident.
+            # The clearing of such a warning ends an incident.
+            or (finding.check in POSTPONED_LEAKS and digest.hex() in cleared)
         )
         found.setdefault(key, ActiveWarning(key, shown, is_muted, is_incident))
     return tuple(found.values())[:MAX_WARNINGS]
