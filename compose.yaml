@@ -19,17 +19,17 @@ services:
   prepare:
     <<: *root
     depends_on: { look: { condition: service_completed_successfully } }
-    command: [engine, --config, /state/fleet.toml, --hand-to, incident-commander]
+    command: [serve, engine, --config, /state/fleet.toml, --owner, incident-commander]
   watch:                   # the engine; it has no Docker socket and cannot change anything
     <<: *ours
     depends_on: { prepare: { condition: service_completed_successfully } }
     environment: { XDG_STATE_HOME: /state/incident-commander/fleet/engine }
-    command: [engine, --run-dir, /state/incident-commander/fleet, --elsewhere, actuator]
+    command: [serve, engine, --data-dir, /state/incident-commander/fleet, --external, actuator]
     restart: unless-stopped
   repair:                  # the actuator; the socket gives it root access. For a restricted proxy, see: incident-commander connect --print-permissions
     <<: *root
     depends_on: { prepare: { condition: service_completed_successfully } }
-    command: [actuator, --run-dir, /state/incident-commander/fleet, --register]
+    command: [serve, actuator, --data-dir, /state/incident-commander/fleet, --register]
     restart: unless-stopped
 volumes:
   state:

@@ -1,8 +1,7 @@
 """The command line of Incident Commander.
 
 Every command is a module with ``add_arguments(parser)`` and ``run(args) -> int``. Only the chosen
-command's module is imported, so that ``--help`` stays fast and loads no UI library. Old names of
-commands and flags are listed in ``engine/_compat/command_aliases.txt``.
+command's module is imported, so that ``--help`` stays fast and loads no UI library.
 """
 
 import argparse
@@ -21,24 +20,12 @@ if sys.version_info < (3, 14):  # An older Python cannot parse the modules below
         "Run make venv, then use .venv/bin/python"
     )
 
-if __name__ == "__main__" and (
-    ("engine.process" in sys.modules and "engine._compat" not in sys.modules)
-    or ("engine.remediation.orchestrators" in sys.modules and "engine.platforms" not in sys.modules)
-):
-    # The fork server of an older release started this process, and its modules do not fit this file.
-    # A new interpreter keeps the PID, the standard streams and the signal at the parent's exit.
-    os.execv(sys.executable, [sys.executable, *sys.argv])  # noqa: S606 -- this same program
-
-from engine._compat.command_aliases import (
-    current_flag,
-    released_flags,
-    renamed_flags,
-)
 from engine.cli import CommandError
 from engine.cli.command_table import COMMANDS, FIRST_EXAMPLES, GROUPS, HEADINGS, Command
 from engine.cli.program import INSTALLED, NAME, VERSION, platform_error, use_utf8_output
 from engine.cli.redacted_output import redacted_output
 from engine.core.redaction import redact_output
+from engine.migrations.command_lines import current_arguments
 
 if TYPE_CHECKING:
     from engine.core.paths import DataPaths
@@ -59,10 +46,7 @@ PIPE_CLOSED = 141
 
 
 class CommandModule(Protocol):
-    """The interface of a command's module."""
-
-    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the command's arguments to ``parser``."""
+    """The interface of a command's module, beside the function that adds its arguments."""
 
     def run(self, args: argparse.Namespace) -> int:
         """Run the command and return the exit code."""
@@ -182,10 +166,7 @@ def chosen_command(arguments: list[str]) -> str | None:
 
 
 class CommandParser(OneLineParser):
-    """The argument parser of one command. It also accepts the old names of renamed flags."""
-
-    renamed: Mapping[str, str] = {}
-    """The current spelling of each released flag."""
+    """The argument parser of one command."""
 
     def subcommands(self) -> "Mapping[str, CommandParser]":
         """Return the parsers of the subcommands, by name."""
@@ -194,27 +175,11 @@ class CommandParser(OneLineParser):
                 return cast("Mapping[str, CommandParser]", action.choices)
         return {}
 
-    def set_name(self, prog: str, renamed: Mapping[str, str]) -> None:
-        """Set the program name shown in help and errors, here and in all subcommand parsers.
-
-        ``renamed`` maps the old names of flags to their new names.
-        """
-        self.prog, self.renamed = prog, renamed
+    def set_name(self, prog: str) -> None:
+        """Set the program name shown in help and errors, here and in all subcommand parsers."""
+        self.prog = prog
         for name, parser in self.subcommands().items():
-            parser.set_name(f"{prog} {name}", renamed)
-
-    def parse_known_args(  # pyright: ignore[reportIncompatibleMethodOverride] -- the base has overloads
-        self,
-        args: Iterable[str] | None = None,
-        namespace: Any = None,  # noqa: ANN401 -- as in argparse
-    ) -> tuple[Any, list[str]]:
-        """Replace old flag names with their new names, then parse the arguments."""
-        words = list(sys.argv[1:] if args is None else args)
-        for at, word in enumerate(words):
-            if word == "--" or word in self.subcommands():
-                break
-            words[at] = current_flag(word, self._option_string_actions, self.renamed)
-        return super().parse_known_args(words, namespace)
+            parser.set_name(f"{prog} {name}")
 
 
 def commands_of(group: str) -> dict[str, Command]:
@@ -224,26 +189,11 @@ def commands_of(group: str) -> dict[str, Command]:
 
 
 def find_command(words: Sequence[str]) -> Command | None:
-    """Return the command that the given arguments start with, by its new or old name, or None."""
+    """Return the command that the given arguments start with, or None."""
     for command in COMMANDS:
         if command.name in (" ".join(words[:1]), " ".join(words[:2])):
             return command
-    if not words:
-        return None
-    successors = [it for it in COMMANDS if it.released[0] == words[0]]
-    if words[0] in GROUPS:
-        # A group has a released form only if it worked without a second word, like ``fleet``.
-        wants_help = any(
-            word == "-h" or (len(word) > 2 and "--help".startswith(word)) for word in words[1:2]
-        )
-        if wants_help or all(len(it.released) > 1 for it in successors):
-            return None
-    if not successors:
-        return None
-    summary = f"use the current commands instead: {', '.join(it.name for it in successors)}"
-    return Command(
-        words[0], summary, successors[0].module, tuple(it.examples[0] for it in successors)
-    )
+    return None
 
 
 def command_parser(command: Command) -> tuple[CommandParser, tuple[str, ...]]:
@@ -258,7 +208,7 @@ def command_parser(command: Command) -> tuple[CommandParser, tuple[str, ...]]:
     with suppress(argparse.ArgumentError):  # The command has its own --connect.
         parser.add_argument("--connect", type=not_from_afar, help=argparse.SUPPRESS)
     parser.set_defaults(
-        command=command.released[0],
+        command=command.name,
         run=cast(CommandModule, module).run,
         read_recording=read_recording,
         open_past=open_past,
@@ -271,9 +221,9 @@ def command_parser(command: Command) -> tuple[CommandParser, tuple[str, ...]]:
         measure_deploy=measure_deploy,
         run_aws_demo=run_aws_demo,
     )
-    path = command.released[1:] if parser.subcommands() else ()
+    path = tuple(word for word in command.name.split()[1:] if word in parser.subcommands())
     shown = parser.subcommands()[path[0]] if path else parser
-    shown.set_name(f"{NAME} {command.name}", renamed_flags(command.released[0]))
+    shown.set_name(f"{NAME} {command.name}")
     parser.prog = shown.prog
     shown.description = _sentence(command.summary)
     shown.epilog = examples_text(command.examples)
@@ -336,12 +286,7 @@ class ProgramParser(OneLineParser):
         parser, path = command_parser(command)
         rest = words[len(command.name.split()) :]
         namespace = parser.parse_args([*path, *rest], namespace)
-        # Read-only commands forward these to a remote engine, which may run an older release.
-        namespace.arguments = [
-            *options,
-            *command.released,
-            *released_flags(command.released[0], rest),
-        ]
+        namespace.arguments = [*options, *words]  # Read-only commands send them to a remote engine.
         return namespace, unknown
 
 
@@ -352,9 +297,8 @@ def _split_at_command(arguments: list[str]) -> tuple[list[str], list[str]]:
     return arguments[:at], arguments[at:]
 
 
-def make_parser(chosen: str | None) -> argparse.ArgumentParser:
-    """Build the top-level parser. ``chosen`` is unused: parsing imports the command's module."""
-    del chosen
+def make_parser() -> argparse.ArgumentParser:
+    """Build the top-level parser. Only parsing imports the module of a command."""
     summaries = {it.name: it.summary for it in COMMANDS} | GROUPS
     width = max(len(name) for names in HEADINGS.values() for name in names)
     lists = (
@@ -376,11 +320,6 @@ def make_parser(chosen: str | None) -> argparse.ArgumentParser:
         "--traceback", action="store_true", help="print the stack trace of an internal error"
     )
     return parser
-
-
-def first_words() -> set[str]:
-    """Return the first word of every command name, including the names used in earlier releases."""
-    return {word for it in COMMANDS for word in (it.name.split()[0], it.released[0])}
 
 
 def make_deployer(settings_file: Path | None = None) -> "Deployer":
@@ -419,17 +358,18 @@ def internal_error_line(error: BaseException) -> str:
 
 def main(arguments: list[str]) -> int:
     """Run the command that ``arguments`` name and return its exit code."""
+    arguments = current_arguments(arguments)
     command = find_command(_split_at_command(arguments)[1])
-    chosen, released = (command.name, command.released[0]) if command else (None, None)
-    why_not = platform_error(sys.platform, released)
+    chosen = command.name if command else None
+    why_not = platform_error(sys.platform, chosen)
     if why_not and chosen != "doctor":
         complain(chosen, why_not)
         return FAILED
-    if released == "engine" and "--config" in arguments:
+    if chosen == "serve engine" and "--config" in arguments:
         # On an overloaded host, importing the engine at normal priority takes minutes.
         importlib.import_module("engine.core.process.priority").raise_priority()
     try:
-        args = make_parser(chosen).parse_args(arguments)
+        args = make_parser().parse_args(arguments)
         with redacted_output(command.module if command else ""):
             code = int(args.run(args))
         sys.stdout.flush()
@@ -443,7 +383,7 @@ def main(arguments: list[str]) -> int:
         complain(chosen, str(error))
         return error.exit_code
     except ModuleNotFoundError as error:
-        if why_not := platform_error(sys.platform, "engine"):
+        if why_not := platform_error(sys.platform, "serve engine"):
             complain(chosen, f"{error.name} is missing: {why_not}")
             return FAILED
         mend = "run make venv, then use .venv/bin/python"

@@ -1,5 +1,1 @@
 """User interfaces for the engine: the terminal console, the 3D window and their shared state."""
-
-from engine._compat.import_hook import install
-
-install()

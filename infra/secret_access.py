@@ -6,13 +6,13 @@ from urllib.parse import parse_qsl
 
 import msgspec
 
-from engine._compat.settings import standard_names
 from engine.config.loader import EngineSettings, SecretUse
 from engine.core.aws.secret_references import SecretReference
 from engine.core.codec import Malformed
 from engine.core.redaction import redact_output
 from engine.core.redaction.names import holds_credential, is_secret_name
 from engine.core.redaction.rules import credentials_in
+from engine.migrations.settings import standard_names
 from engine.notify.secrets import required_secrets, variable_of
 from infra.account_facts import Statement
 from infra.target import AwsClient

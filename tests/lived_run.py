@@ -1,7 +1,7 @@
 """A small fleet whose telemetry is processed second by second, as by an agent, and buffered.
 
 The telemetry passes through the production sinks into an agent's window. The agent's reports are
-collected, and the result can be saved as ``main.py record`` does.
+collected, and the result can be saved as ``main.py lab record`` does.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""The test cases from other systems that ``main.py bench worth`` uses.
+"""The test cases from other systems that ``main.py lab bench ablation`` uses.
 
 Each collection returns its cases, each with a function that answers the case and scores the answer
 from 0 to 1. The code under test is imported only on use, because part of it may be disabled by

@@ -84,7 +84,7 @@ jobs:
           grep "payments crashed" "$RUNNER_TEMP/answer"
           incident-commander console --plain --replay ledger.sqlite | tee "$RUNNER_TEMP/story"
           grep "closed" "$RUNNER_TEMP/story"
-          incident-commander up 2>&1 | tee "$RUNNER_TEMP/refusal" || true
+          incident-commander demo 2>&1 | tee "$RUNNER_TEMP/refusal" || true
           grep "this command needs Linux" "$RUNNER_TEMP/refusal"
 
   image:

@@ -35,7 +35,7 @@ def hide_arguments(args: argparse.Namespace) -> argparse.Namespace:
         os.write(descriptor, json.dumps(given).encode())
         os.lseek(descriptor, 0, os.SEEK_SET)
         sys.stdout.flush()
-        program = [sys.executable, sys.argv[0], args.command, _OPTION, str(descriptor)]
+        program = [sys.executable, sys.argv[0], *args.command.split(), _OPTION, str(descriptor)]
         os.execv(sys.executable, program)  # noqa: S606 -- ourselves, with fewer words
     with os.fdopen(args.concealed, "rb") as file:
         return argparse.Namespace(**json.load(file))

@@ -25,7 +25,6 @@ from engine.cli.component import swarm_size
 from engine.cli.doctor import DEMO_PACKAGES, EXTRAS
 from engine.cli.extras import ensure
 from engine.cli.program import INSTALLED
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.policy import DRILL_RULES, DRY_RUN_RULES, Rules
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -81,8 +80,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help=f"run N agents, a multiple of 5 (default: 5, or {KILL_SHARE_SWARM_SIZE} if you "
         f"inject the agent fault {KILL_SHARE})",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--agent-fault",
         dest="against_swarm",
         choices=AGENT_FAULTS,
@@ -94,15 +92,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="print events as lines of text instead of opening the console",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--notify",
         dest="tell",
         metavar="FILE",
         help="send notifications as configured in the [notify] section of FILE (default: send none)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--llm",
         dest="models",
         metavar="FILE",
@@ -381,7 +377,7 @@ async def _wait_for_shutdown(
 
 
 def _ui_client(running: DrillEnvironment, *words: str) -> list[str]:
-    return [sys.executable, str(PROJECT / "main.py"), *words, "--run-dir", str(running.paths.root)]
+    return [sys.executable, str(PROJECT / "main.py"), *words, "--data-dir", str(running.paths.root)]
 
 
 async def _open_window(running: DrillEnvironment) -> asyncio.subprocess.Process:

@@ -324,7 +324,7 @@ async def _run_byzantine_agent(paths: DataPaths, agent: AgentId, kind: str) -> N
 def main() -> int:
     """Run one agent of an instance. The agent becomes Byzantine on SIGUSR1."""
     parser = argparse.ArgumentParser(prog="python -m chaos.drill.byzantine_agent")
-    parser.add_argument("--run-dir", type=Path, required=True)
+    parser.add_argument("--data-dir", type=Path, required=True)
     parser.add_argument("--id", type=agent_id, required=True)
     parser.add_argument("--kind", choices=KINDS, required=True)
     args = parser.parse_args()

@@ -1,6 +1,6 @@
 """The process that runs a drill requested from a UI client.
 
-Run it with ``python -m chaos.drill.drill_process --run-dir DIR``. The request is the first line of
+Run it with ``python -m chaos.drill.drill_process --data-dir DIR``. The request is the first line of
 stdin. If stdin closes, the drill stops early and reverts its fault. While the drill runs, each line of
 stdout is a ``DrillTimes`` in JSON. The last line is the result.
 """
@@ -76,7 +76,7 @@ def main() -> None:
         prog="python -m chaos.drill.drill_process", description=main.__doc__
     )
     parser.add_argument(
-        "--run-dir",
+        "--data-dir",
         type=Path,
         required=True,
         help="read and write the demo's files in this Incident Commander data directory",

@@ -165,7 +165,7 @@ class DrillLauncher:
         self._times = None
         with (self._paths.engine / "drill.err").open("wb") as errors:
             self._process = await asyncio.create_subprocess_exec(
-                *python("chaos.drill.drill_process", "--run-dir", str(self._paths.root)),
+                *python("chaos.drill.drill_process", "--data-dir", str(self._paths.root)),
                 cwd=CODE_ROOT,
                 stdin=asyncio.subprocess.PIPE,
                 stdout=asyncio.subprocess.PIPE,

@@ -150,7 +150,7 @@ class DrillEnvironment:
         """
         with (self.paths.root / "fleet.err").open("ab") as output:
             self.fleet = await asyncio.create_subprocess_exec(
-                *(sys.executable, "-m", "chaos.fleet", "--run-dir", str(self.paths.root)),
+                *(sys.executable, "-m", "chaos.fleet", "--data-dir", str(self.paths.root)),
                 cwd=PROJECT,
                 stdin=asyncio.subprocess.PIPE,
                 stdout=output,
@@ -161,10 +161,10 @@ class DrillEnvironment:
         deadline = asyncio.get_running_loop().time() + START_TIMEOUT_S
         if self.with_swarm:
             await self._wait_for(demo_settings_file(self.paths), deadline)
-            argv = [sys.executable, str(PROJECT / "main.py"), "engine"]
-            argv += ["--run-dir", str(self.paths.root), "--agents", str(self.size)]
+            argv = [sys.executable, str(PROJECT / "main.py"), "serve", "engine"]
+            argv += ["--data-dir", str(self.paths.root), "--agents", str(self.size)]
             if self.traitor is not None:
-                argv += ["--elsewhere", self.traitor.agent]
+                argv += ["--external", self.traitor.agent]
                 lying = [
                     sys.executable,
                     "-m",
@@ -172,7 +172,7 @@ class DrillEnvironment:
                     "--kind",
                     self.traitor.kind,
                 ]
-                lying += ["--run-dir", str(self.paths.root), "--id", self.traitor.agent]
+                lying += ["--data-dir", str(self.paths.root), "--id", self.traitor.agent]
                 log_file = self.paths.agents / f"{self.traitor.agent}.err"
                 environment = {**without_secrets(), **PYTHONPATH}
                 self.supervisor.add(Child("traitor", lying, log_file, environment))

@@ -58,7 +58,7 @@ class ExperimentExtension(msgspec.Struct, frozen=True, forbid_unknown_fields=Tru
     truth: tuple[ExperimentGroundTruth, ...] = ()
     """One entry for each failure. Empty if the correct response is to take no action."""
     against_swarm: str = ""
-    """The agent fault to inject at the same time, as a value of ``drill --against-swarm``."""
+    """The agent fault to inject at the same time, as a value of ``drill --agent-fault``."""
     foreseeable: bool = False
     """Whether the fault is detectable before it affects users, so that impact can be avoided."""
     needs: tuple[str, ...] = ()

@@ -62,7 +62,7 @@ class ExperimentPlan(msgspec.Struct, frozen=True):
     also: tuple[Expectation, ...] = ()
     """Ground truth for the other failures, if the experiment causes more than one."""
     against_swarm: str | None = None
-    """The agent fault to inject at the same time, as a value of ``drill --against-swarm``."""
+    """The agent fault to inject at the same time, as a value of ``drill --agent-fault``."""
 
     @property
     def hopeless(self) -> bool:

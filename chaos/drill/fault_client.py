@@ -37,7 +37,7 @@ class FaultRunnerClient:
         Raises:
             FaultRunnerFailed: The runner did not start.
         """
-        command = python("chaos.drill.fault_process", "--run-dir", str(paths.root))
+        command = python("chaos.drill.fault_process", "--data-dir", str(paths.root))
         process = await asyncio.create_subprocess_exec(
             *command,
             cwd=CODE_ROOT,

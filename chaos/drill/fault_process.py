@@ -1,6 +1,6 @@
 """The fault runner process: injects one fault, verifies its effect and reverts it.
 
-Run it with ``python -m chaos.drill.fault_process --run-dir DIR``. The fault arrives as one line on
+Run it with ``python -m chaos.drill.fault_process --data-dir DIR``. The fault arrives as one line on
 stdin, so that no argument, environment variable, path or log reveals it. Events go to stdout and
 further commands arrive on stdin. When stdin closes, any active fault is reverted.
 """
@@ -136,7 +136,7 @@ def start_watchdog(run_dir: Path) -> subprocess.Popen[bytes]:
         OSError: The watchdog did not start.
     """
     watchdog = subprocess.Popen(
-        python("chaos.drill.watchdog", "--run-dir", str(run_dir)),
+        python("chaos.drill.watchdog", "--data-dir", str(run_dir)),
         cwd=CODE_ROOT,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
@@ -193,7 +193,7 @@ def main() -> None:
         prog="python -m chaos.drill.fault_process", description=main.__doc__
     )
     parser.add_argument(
-        "--run-dir",
+        "--data-dir",
         type=Path,
         required=True,
         help="read and write the demo's files in this Incident Commander data directory",

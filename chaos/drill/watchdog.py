@@ -53,7 +53,7 @@ def main() -> None:
         prog="python -m chaos.drill.watchdog", description=main.__doc__
     )
     parser.add_argument(
-        "--run-dir",
+        "--data-dir",
         type=Path,
         required=True,
         help="read and write the demo's files in this Incident Commander data directory",

@@ -1,4 +1,4 @@
-"""Runs the demo shop until stdin closes: ``python -m chaos.fleet --run-dir DIR``."""
+"""Runs the demo shop until stdin closes: ``python -m chaos.fleet --data-dir DIR``."""
 
 import argparse
 import asyncio
@@ -14,7 +14,7 @@ def main() -> None:
     """Run the demo shop from the manifest in a data directory."""
     parser = argparse.ArgumentParser(prog="python -m chaos.fleet", description=main.__doc__)
     parser.add_argument(
-        "--run-dir",
+        "--data-dir",
         type=Path,
         required=True,
         help="read and write the demo's files in this Incident Commander data directory",

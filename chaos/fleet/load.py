@@ -120,7 +120,7 @@ def main() -> None:
     """Send customer traffic to an instance's demo shop."""
     parser = argparse.ArgumentParser(description=main.__doc__)
     parser.add_argument(
-        "--run-dir",
+        "--data-dir",
         type=Path,
         required=True,
         help="read and write the demo's files in this Incident Commander data directory",

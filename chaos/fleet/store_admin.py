@@ -9,15 +9,12 @@ from datetime import datetime
 from typing import Any
 
 from chaos.fleet.stores import CACHE_MB, ShopPostgres, ShopRedis
-from engine._compat.import_hook import offering
 from engine.consensus.cluster.runtime_parameters import (
     MAX_BLOCKERS,
     BlockingSession,
     RuntimeParameter,
 )
 from engine.core.types import RuntimeParameterKind
-
-__getattr__ = offering("engine._compat.kept.shop_clients")
 
 EVERY_S = 1.0
 QUERY_TIMEOUT_S = 2.0

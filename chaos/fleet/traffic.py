@@ -36,7 +36,7 @@ class ShopTrafficController:
 
     async def start(self, rate: float, seed: int) -> None:
         """Start the load generator and the probe. They send no traffic until ``come`` is called."""
-        run_dir = ("--run-dir", str(self.paths.root))
+        run_dir = ("--data-dir", str(self.paths.root))
         load = ("chaos.fleet.load", *run_dir, "--rate", str(rate), "--seed", str(seed))
         probe = ("chaos.fleet.probe", *run_dir, "--seed", str(seed + 1))
         for command in (load, probe):
@@ -64,7 +64,7 @@ class ShopTrafficController:
         if not self._crowded:
             return
         number = str(len(self._crowds))
-        run_dir = ("--run-dir", str(self.paths.root), "--rate", str(rate), "--seed", number)
+        run_dir = ("--data-dir", str(self.paths.root), "--rate", str(rate), "--seed", number)
         log_file = self.paths.fleet_logs / "crowd.out"
         who = ("--name", "crowd", "--buying", str(buying))
         command = ("chaos.fleet.load", *run_dir, *who)

@@ -9,7 +9,7 @@ from engine.stream.remote import RemoteEngine, find_remote_engine
 
 
 def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare ``--connect``, ``--run-dir``, ``--token-file``, ``--replay`` and ``--keys``."""
+    """Declare ``--connect``, ``--data-dir``, ``--token-file``, ``--replay`` and ``--keys``."""
     parser.add_argument(
         "--connect",
         metavar="ENGINE",
@@ -24,7 +24,6 @@ def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
         help="show the Incident Commander instance that uses this data directory (default: the "
         "newest running instance)",
     )
-    parser.add_argument("--run-dir", type=Path, help=argparse.SUPPRESS)  # The released spelling.
     parser.add_argument(
         "--token-file",
         metavar="FILE",

@@ -107,7 +107,7 @@ def _show_all(args: argparse.Namespace) -> int:
 
     def words_for(fleet: FleetEndpoint) -> list[str]:
         is_here = isinstance(fleet.place, EngineLocator)
-        return [*same, *(("--run-dir", fleet.key) if is_here else ("--connect", fleet.name))]
+        return [*same, *(("--data-dir", fleet.key) if is_here else ("--connect", fleet.name))]
 
     return run_fleets(FleetPoller(KnownFleets(), lambda: time.time_ns() // 1_000_000), words_for)
 

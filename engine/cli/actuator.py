@@ -12,7 +12,6 @@ from engine.cli.component import (
     prioritize,
     run_component,
 )
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.process.exit_record import recording_exit
 from engine.server.actuator.actuator_process import RemoteActuatorAddresses, run_actuator
 from engine.stream import local_instances
@@ -23,8 +22,7 @@ __all__ = ["add_arguments", "run"]
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_required_data_dir(parser)
     add_distributed_arguments(parser)
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--freeze-at",
         dest="door",
         type=address,

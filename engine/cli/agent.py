@@ -12,64 +12,13 @@ from engine.cli.component import (
     prioritize,
     run_component,
 )
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.replace import TIMEOUT_S, replace_agent
 from engine.consensus.cluster.agent_generations import MAX_GENERATIONS
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.types import AgentId, AgentRole, AuthorId
 
-__all__ = ["add_arguments", "agent_id", "run"]
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "word",
-        nargs="?",
-        choices=["replace"],
-        help="replace the agent ID with a new process that has a new key",
-    )
-    parser.add_argument(
-        "agent",
-        nargs="?",
-        type=agent_id,
-        metavar="ID",
-        help="give the ID of the agent to replace, such as diagnosis-1",
-    )
-    add_renamed_flag(
-        parser,
-        "--data-dir",
-        dest="run_dir",
-        type=Path,
-        metavar="DIR",
-        help=(
-            "select the Incident Commander instance by its data directory (default for "
-            "replace: the newest running instance)"
-        ),
-    )
-    add_distributed_arguments(parser)
-    parser.add_argument(
-        "--id", type=agent_id, help="run the agent with this ID, such as diagnosis-1"
-    )
-    parser.add_argument(
-        "--generation",
-        type=int,
-        default=0,
-        metavar="N",
-        help=(
-            "use the agent's Nth signing key; the number rises each time 'admin "
-            "replace-agent' replaces the agent (default: 0, the original key)"
-        ),
-    )
-    add_renamed_flag(
-        parser,
-        "--timeout",
-        dest="within",
-        type=float,
-        default=TIMEOUT_S,
-        metavar="S",
-        help=f"wait up to S seconds for the new agent to take over (default: {TIMEOUT_S:.0f})",
-    )
+__all__ = ["agent_id", "run"]
 
 
 def agent_id(text: str) -> AgentId:
@@ -106,8 +55,7 @@ def _replace(paths: DataPaths, agent: AgentId, within_s: float) -> int:
 
 def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``serve agent``."""
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,
@@ -132,7 +80,6 @@ def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
             "replace-agent' replaces the agent (default: 0, the original key)"
         ),
     )
-    parser.set_defaults(word=None, agent=None, within=TIMEOUT_S)
 
 
 def add_replace_arguments(parser: argparse.ArgumentParser) -> None:
@@ -144,8 +91,7 @@ def add_replace_arguments(parser: argparse.ArgumentParser) -> None:
         help="replace the agent with this ID, such as diagnosis-1",
     )
     add_optional_data_dir(parser)
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--timeout",
         dest="within",
         type=float,
@@ -153,23 +99,12 @@ def add_replace_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="S",
         help=f"wait up to S seconds for the new agent to take over (default: {TIMEOUT_S:.0f})",
     )
-    parser.set_defaults(word="replace", id=None, generation=0, private_dir=None, bus=())
 
 
 def run(args: argparse.Namespace) -> int:
     """Run one agent until standard input closes or, for ``replace``, replace a running agent."""
-    if args.word == "replace":
-        if args.agent is None:
-            raise CommandError(
-                "the ID of the agent to replace is missing. Example: diagnosis-1", exit_code=2
-            )
+    if args.command == "admin replace-agent":
         return _replace(find_instance(args.run_dir), args.agent, args.within)
-    if args.id is None or args.run_dir is None:
-        raise CommandError(
-            f"--data-dir and --id are required. To replace an agent, run: {COMMAND} admin "
-            "replace-agent ID",
-            exit_code=2,
-        )
     if not 0 <= args.generation <= MAX_GENERATIONS:
         raise CommandError(f"--generation must be between 0 and {MAX_GENERATIONS}", exit_code=2)
     from engine.server.agent.agent_process import run_agent  # Slow; most importers do not need it.

@@ -24,6 +24,6 @@ def run_set_command(what: str, config: Path, paths: DataPaths) -> None:
 
     The first word of the command, "fleet" or "policy", is passed as an argument.
     """
-    argv = [sys.executable, str(MAIN), what, "set", str(config), "--run-dir", str(paths.root)]
+    argv = [sys.executable, str(MAIN), what, "set", str(config), "--data-dir", str(paths.root)]
     # The command prints its own errors, and the instance keeps its current settings.
     subprocess.run(argv, check=False)

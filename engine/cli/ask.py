@@ -19,7 +19,6 @@ from engine.cli.incident import (
     default_data_dir,
     terminal_width,
 )
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.stream.local_instances import live_instances
@@ -65,8 +64,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--postmortem", action="store_true", help="draft the incident's postmortem in Markdown"
     )
     how = parser.add_mutually_exclusive_group()
-    add_renamed_flag(
-        how,
+    how.add_argument(
         "--fallback-model",
         dest="strong",
         action="store_true",
@@ -75,8 +73,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "settings) instead of trying the cheaper one first"
         ),
     )
-    add_renamed_flag(
-        how,
+    how.add_argument(
         "--no-llm",
         dest="no_model",
         action="store_true",

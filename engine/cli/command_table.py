@@ -2,8 +2,6 @@
 
 from typing import NamedTuple
 
-from engine._compat.command_aliases import released_command
-
 
 class Command(NamedTuple):
     """One CLI command: its name, help summary, implementing module and usage examples."""
@@ -16,11 +14,6 @@ class Command(NamedTuple):
     """The example arguments, after ``main.py``, that are shown below the command's help."""
     add_arguments: str = "add_arguments"
     """The function of the module that adds the command's arguments."""
-
-    @property
-    def released(self) -> tuple[str, ...]:
-        """The command's name in earlier releases, as a tuple of words. The first is ``args.command``."""
-        return released_command(self.name)
 
 
 COMMANDS = (

@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable, Coroutine
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.bootstrap import agent_roster
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -44,8 +43,7 @@ Runner = Callable[[Coroutine[None, None, None]], None]
 
 def add_required_data_dir(parser: argparse.ArgumentParser) -> None:
     """Add a required ``--data-dir`` option."""
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,
@@ -57,8 +55,7 @@ def add_required_data_dir(parser: argparse.ArgumentParser) -> None:
 
 def add_optional_data_dir(parser: argparse.ArgumentParser) -> None:
     """Add an optional ``--data-dir`` option, which defaults to the newest running instance."""
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,

@@ -18,7 +18,6 @@ from engine.cli.edited_settings import validate_settings_text, write_settings_te
 from engine.cli.prometheus_access import add_access_arguments, prometheus_access
 from engine.cli.prompts import TerminalPrompter
 from engine.cli.redacted_output import reveal
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.toml_files import make_private, toml_text
@@ -66,16 +65,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="write the settings file, but do not start monitoring",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--mode",
         dest="may",
         choices=MODES,
         help="choose what happens to proposed fixes: observe only reports them, ask waits for "
         "your approval, auto runs them (default: observe)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--install",
         dest="keep",
         action="store_true",
@@ -90,8 +87,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="run Incident Commander from this container image when you use --install on "
         "Kubernetes (default: show how to build an image)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--print-permissions",
         dest="rights",
         action="store_true",
@@ -189,7 +185,7 @@ def _connect_machine(args: argparse.Namespace) -> int:
         tool_status_lines,
     )
 
-    # With --rights, standard output is usually redirected to a file.
+    # With --print-permissions, standard output is usually redirected to a file.
     progress = sys.stderr if args.rights else sys.stdout
     print("discovering services (read-only)", file=progress, flush=True)
     questions = TerminalPrompter(take_defaults=args.yes)
@@ -489,7 +485,6 @@ def add_to_settings(
     notes_problems: bool = False,
 ) -> None:
     """Show newly discovered services, calls and probe, and add them to the settings if the user agrees."""
-    from engine._compat.settings import read_aliased_toml
     from engine.config.discovery.known_problems import known_problem_lines, known_problems_text
     from engine.config.discovery.settings_diff import (
         is_left_out,
@@ -527,8 +522,7 @@ def add_to_settings(
         )
     elif new:
         calls = [it for it in found.calls if it.callee in known]
-        old_names = read_aliased_toml(args.file, "settings").old_names
-        more = {it.name: services_text([it], calls, old_names) for it in new}
+        more = {it.name: services_text([it], calls) for it in new}
     if not settings.fleet:
         seen = new_calls(
             found.calls, manifest, [it.name for it in new], follows_host=bool(settings.discovery)
@@ -548,7 +542,7 @@ def add_to_settings(
             )
         )
     elif questions.agreed(f"New: {', '.join(more)}. Add to {args.file}?", default=args.yes):
-        whole = "\n\n".join([toml_text(args.file).rstrip(), *more.values()])
+        whole = "\n\n".join([_current_text(args.file).rstrip(), *more.values()])
         added = [it for it in new if notes_problems and it.name in more]
         whole += known_problems_text(added, int(time.time()), is_first=False)
         validate_settings_text(whole, args.file)
@@ -556,6 +550,16 @@ def add_to_settings(
         _print_lines(*known_problem_lines(added))
     else:
         _print_lines(f"{args.file} was not changed. Use --yes to add the new entries")
+
+
+def _current_text(file: Path) -> str:
+    """Return the settings with current names, because a file must not have both names of a key."""
+    from engine.migrations.settings_text import with_current_names
+
+    try:
+        return with_current_names(toml_text(file), "settings")
+    except Malformed as error:
+        raise CommandError(f"{file}: {error}", exit_code=2) from None
 
 
 def _set_mode(file: Path, mode: str) -> None:

@@ -18,7 +18,6 @@ from engine.cli import CommandError
 from engine.cli.extras import ensure, install_command, missing, use_downloaded_aws
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.program import INSTALLED
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.installation import COMMAND
 from engine.core.process import server_binaries
 from engine.incidents.postmortem.escaping import plain as one_line
@@ -68,8 +67,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="ENV",
         help="check the AWS rights of this deployed environment, such as small, for the resources in --config (default: your own rights)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,

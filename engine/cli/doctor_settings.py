@@ -9,7 +9,6 @@ from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 
-from engine._compat.settings import FileKind, read_aliased_toml
 from engine.cli.doctor_llm import examine_llm
 from engine.cli.doctor_notify import examine_handover, examine_notify
 from engine.cli.doctor_secrets import examine_secrets
@@ -24,6 +23,7 @@ from engine.core.lifecycle import OrchestratorPhase
 from engine.incidents.git_changes import repository_error
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.mcp.tool_results import sanitize_line
+from engine.migrations.settings import FileKind, read_aliased_toml
 from engine.platforms.custom_parameters import CustomParameter
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.user_commands import missing_interpreter
@@ -128,8 +128,13 @@ def _old_names(settings: EngineSettings, file: Path) -> Iterator[DoctorFinding]:
         path = file.parent / name
         if name and (old_names := read_aliased_toml(path, kind).old_names):
             renames = ", ".join(f"{old} to {new}" for old, new in old_names.items())
-            detail = f"{path} uses old names, which still work"
-            yield DoctorFinding("setting names", DoctorStatus.OPTIONAL, detail, f"rename {renames}")
+            detail = f"{path} uses old names, which still work and which admin upgrade rewrites"
+            yield DoctorFinding(
+                "setting names",
+                DoctorStatus.OPTIONAL,
+                detail,
+                f"rename {renames}",
+            )
 
 
 def _probe(settings: EngineSettings) -> Iterator[DoctorFinding]:

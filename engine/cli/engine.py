@@ -24,7 +24,6 @@ from engine.cli.component import (
 )
 from engine.cli.extras import ensure
 from engine.cli.instance_config import data_dir_for, pending_settings
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.config.loader import prepare, settings_of
 from engine.consensus.cluster.bootstrap import (
     DISTRIBUTED_WAIT_S,
@@ -76,8 +75,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="read the services, telemetry sources and orchestrators from this settings file (see "
         "docs/how-to/operations.md)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,
@@ -98,8 +96,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "you set --tls-certificate"
         ),
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--remote-listen",
         dest="let_in",
         type=address,
@@ -137,8 +134,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--agents", type=swarm_size, help="run this many agents, a multiple of 5 (default: 5)"
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--external",
         dest="elsewhere",
         type=lambda text: text if text in (ACTUATOR, NOTIFIER) else agent_id(text),
@@ -151,8 +147,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "can be repeated"
         ),
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--owner",
         dest="hand_to",
         metavar="USER",

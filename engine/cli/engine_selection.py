@@ -10,7 +10,6 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.operator_requests import ReadOnlyCommandRequest, sign_operator_request
 from engine.core.clock import SystemClock
 from engine.core.installation import COMMAND
@@ -29,8 +28,7 @@ REMOTE_READ_TIMEOUT_S = 110.0
 def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
     """Add ``--data-dir`` and ``--connect``, which select a local or a remote engine."""
     which = parser.add_mutually_exclusive_group()
-    add_renamed_flag(
-        which,
+    which.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,

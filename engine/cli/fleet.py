@@ -49,7 +49,7 @@ from engine.stream.remote import RemoteEngine
 from engine.telemetry.ignored_services import add_ignored_service
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["add_arguments", "run"]
+__all__ = ["run"]
 
 TIMEOUT_S = 90.0
 NO_CHANGES = "no changes: these services are already monitored"
@@ -57,40 +57,6 @@ DEFAULT_SETTINGS_FILE = "incident-commander.toml"
 """The settings file that ``connect`` writes by default."""
 MAX_PATH_BYTES = 4 << 10
 """Maximum length of a file path on Linux."""
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "word",
-        nargs="?",
-        choices=["set", "alias", "ignore", "call"],
-        help=(
-            "change the list of monitored services; see the help of 'fleet set', 'fleet "
-            "alias', 'fleet ignore' and 'fleet call' (default: show the list)"
-        ),
-    )
-    parser.add_argument(
-        "file",
-        nargs="?",
-        metavar="FILE|SERVICE|NAME",
-        help="give the settings file for 'fleet set', or the service's name for the other "
-        "subcommands",
-    )
-    parser.add_argument(
-        "name",
-        nargs="?",
-        metavar="NAME",
-        help="give the alias for 'fleet alias', or the service that is called for 'fleet call'",
-    )
-    parser.add_argument(
-        "--config",
-        type=Path,
-        metavar="FILE",
-        help="save the service's alias (its other name in telemetry) in this settings file "
-        f"(default: {DEFAULT_SETTINGS_FILE}, else the instance's settings file)",
-    )
-    add_engine_arguments(parser)
-    parser.set_defaults(connect=None)
 
 
 def add_show_arguments(parser: argparse.ArgumentParser) -> None:
@@ -159,11 +125,6 @@ def run(args: argparse.Namespace) -> int:
         CommandError: The file is invalid, the engine does not respond, or the change is rejected.
     """
     args.connect = getattr(args, "connect", None) or ""
-    if args.connect and args.word not in (None, "set"):
-        raise CommandError(
-            f"'fleet {args.word}' does not accept --connect. Run it on the engine's host",
-            exit_code=2,
-        )
     if args.word == "alias":
         add_service_alias(args.file or "", args.name or "", args.config, args.run_dir)
         return 0

@@ -17,7 +17,6 @@ import platformdirs
 
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_connect, run_remotely
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.report import since_ms
 from engine.cli.service_argument import entry_for, service_argument
 from engine.core.codec import Malformed
@@ -171,8 +170,7 @@ def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = F
     If ``elsewhere`` is true, also add ``--connect``, which selects a remote engine.
     """
     place = parser.add_mutually_exclusive_group()
-    add_renamed_flag(
-        place,
+    place.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,

@@ -20,8 +20,6 @@ from engine.cli.installed_units import (
     ACTUATOR_SUFFIX,
     InstalledUnits,
     notifier_unit_path,
-    with_isolation,
-    with_oom_defaults,
 )
 from engine.cli.instance_config import data_dir_for
 from engine.cli.launch import PROGRESS_INTERVAL_S, starting_line, still_starting_line
@@ -30,6 +28,7 @@ from engine.cli.prompts import TerminalPrompter
 from engine.cli.redacted_output import reveal
 from engine.cli.unit_files import (
     ENVIRONMENT,
+    EXPENDABLE,
     GROUPS,
     USER,
     actuator_text,
@@ -44,6 +43,7 @@ from engine.config.loader import read_settings
 from engine.core.installation import COMMAND
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.paths import DataPaths
+from engine.migrations.units import with_isolation, with_oom_directives
 from engine.platforms.registry import ORCHESTRATORS, binding_types
 from engine.remediation.resources.bindings import on_this_machine
 from engine.server.agent.agent_replacement import MAIN
@@ -153,7 +153,9 @@ def restart_units(units: InstalledUnits, paths: DataPaths) -> None:
     """
     require_no_linked_data(paths)  # The units would not start again.
     files = (units.engine, units.actuator)
-    engine, actuator = (Unit(it, with_oom_defaults(with_isolation(it.read_text()))) for it in files)
+    engine, actuator = (
+        Unit(it, with_oom_directives(with_isolation(it.read_text()), EXPENDABLE)) for it in files
+    )
     mode = units.engine.stat().st_mode & 0o777
     # The engine's unit is last, because it depends on the notifier's.
     for unit in reversed(_with_notifier(engine, actuator, units.program, paths)):
@@ -183,7 +185,7 @@ def install_node(folder: Path, questions: TerminalPrompter) -> int:
         )
     is_root = os.geteuid() == 0
     unit = node_unit_path(folder, SYSTEM if is_root else user_unit_dir())
-    argv = (sys.executable, str(MAIN), "join")
+    argv = (sys.executable, str(MAIN), "node", "join")
     # The unit's home directory may differ from this command's, as after ``sudo -E``.
     variables = dict(_unit_environment()) | {"XDG_STATE_HOME": str(folder.parent.parent.parent)}
     text = unit_text(argv, "root" if is_root else "", variables)
@@ -228,7 +230,7 @@ def uninstall_node(folder: Path) -> bool:
 
 def _user_units(config: Path, paths: DataPaths) -> list[Unit]:
     ours = (sys.executable, str(MAIN))
-    argv = (*ours, "engine", "--config", str(config.absolute()))
+    argv = (*ours, "serve", "engine", "--config", str(config.absolute()))
     text = unit_text(argv, "", dict(_unit_environment()))
     return _with_notifier(Unit(engine_unit_path(config, user_unit_dir()), text), None, ours, paths)
 
@@ -265,7 +267,7 @@ def _environment_copy(engine: Path) -> Path:
 
 def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
     """Return the system units. Only the actuator runs as root."""
-    ours, run = (sys.executable, str(MAIN)), ("--run-dir", str(paths.root))
+    ours, run = (sys.executable, str(MAIN)), ("--data-dir", str(paths.root))
     engine = engine_unit_path(config, SYSTEM)
     actuator = engine.with_name(f"{engine.stem}{ACTUATOR}")
     settings, _, _ = read_settings(config)
@@ -276,22 +278,16 @@ def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
     needed = [Path(sys.prefix), Path(sys.base_prefix), MAIN.parent, *logs]
     groups = [it.gr_name for it in grp.getgrall() if it.gr_name in GROUPS]
     prepare = (
-        *ours,
-        "engine",
-        "--config",
-        str(config.absolute()),
-        *run,
-        "--hand-to",
-        USER,
-        "--isolate",
+        *(*ours, "serve", "engine", "--config", str(config.absolute())),
+        *(*run, "--owner", USER, "--isolate"),
     )
     # Register the instance in the state directory where commands look for it.
     places = dict(_unit_environment()) | {"XDG_STATE_HOME": str(paths.root.parent.parent)}
     # Only the actuator gets the variables that point to credentials for fixes.
     for_eyes = {"PATH": places["PATH"], "XDG_STATE_HOME": str(paths.engine)}
-    watching = (*ours, "engine", *run, "--elsewhere", "actuator", "--isolate")
+    watching = (*ours, "serve", "engine", *run, "--external", "actuator", "--isolate")
     seen = mounts_for(needed, [paths.root])
-    mending = (*ours, "actuator", *run, "--register")
+    mending = (*ours, "serve", "actuator", *run, "--register")
     return _with_notifier(
         Unit(engine, engine_text(watching, actuator.name, groups, seen, for_eyes)),
         Unit(actuator, actuator_text(prepare, mending, engine.name, places)),

@@ -1,14 +1,13 @@
-"""Finds the system units of a data directory, and converts those of earlier releases."""
+"""Finds the system units of a data directory."""
 
-import re
 import shlex
 from pathlib import Path
 from typing import NamedTuple
 
 from engine.cli.program import PACKAGE
-from engine.cli.unit_files import EXPENDABLE, USER
 from engine.cli.unit_paths import SYSTEM
 from engine.core.paths import DataPaths
+from engine.migrations.units import with_current_arguments
 
 ACTUATOR_SUFFIX = "-actuator.service"
 NOTIFIER_SUFFIX = "-notifier.service"
@@ -40,27 +39,15 @@ def installed_units(paths: DataPaths, directory: Path = SYSTEM) -> InstalledUnit
     for actuator in sorted(directory.glob(f"{PACKAGE}*{ACTUATOR_SUFFIX}")):
         engine = actuator.with_name(f"{actuator.name.removesuffix(ACTUATOR_SUFFIX)}.service")
         try:
-            line = actuator.read_text().partition("\nExecStart=")[2].partition("\n")[0]
+            line = (
+                with_current_arguments(actuator.read_text())
+                .partition("\nExecStart=")[2]
+                .partition("\n")[0]
+            )
             argv = shlex.split(line.replace("%%", "%").replace("$$", "$"))
-            root = Path(argv[argv.index("--run-dir") + 1])
+            root = Path(argv[argv.index("--data-dir") + 1])
             if engine.exists() and root.samefile(paths.root):
                 return InstalledUnits(engine, actuator, Path(argv[1]).parent, tuple(argv[:2]))
         except OSError, ValueError, IndexError:
             continue  # This release did not write the unit, or its data directory is gone.
     return None
-
-
-def with_isolation(unit: str) -> str:
-    """Return the text of the engine's or the actuator's unit with separate users switched on.
-
-    All other lines are kept, because they depend on the environment of the installation.
-    """
-    if "--isolate" in unit:
-        return unit
-    unit = re.sub(r"(?m)^(Exec.* (--hand-to \S+|--elsewhere actuator))", r"\1 --isolate", unit)
-    return unit.replace(f"\nUser={USER}\n", "\n") if "--isolate" in unit else unit
-
-
-def with_oom_defaults(unit: str) -> str:
-    """Return a unit's text without the setting that made the kernel kill the services first."""
-    return unit.replace("\nOOMScoreAdjust=-500\n", "\n".join(["", *EXPENDABLE, ""]))

@@ -9,7 +9,6 @@ from engine.cli import CommandError
 from engine.cli.component import run_component
 from engine.cli.connect import add_discovery_arguments
 from engine.cli.pause import parse_duration_argument
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.unit_paths import SYSTEM, node_unit_path
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -60,8 +59,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="TIME",
         help="give up if this machine has not joined after this time (default: 10m)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--rescan",
         dest="look",
         action="store_true",
@@ -76,8 +74,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="do not offer to create read-only monitoring accounts in databases and brokers",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--install",
         dest="keep",
         action="store_true",
@@ -92,8 +89,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "an admin must first allow this by running 'node bus'"
         ),
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--address",
         dest="at",
         type=address_of,
@@ -104,8 +100,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         ),
     )
     outside = parser.add_argument_group("external monitor")
-    add_renamed_flag(
-        outside,
+    outside.add_argument(
         "--external-monitor",
         dest="outside",
         action="store_true",
@@ -203,7 +198,7 @@ def run(args: argparse.Namespace) -> int:
         return 0
     if not args.no_start:
         # Re-execute to free the modules that only joining needed.
-        argv = [sys.executable, str(MAIN), "join"]
+        argv = [sys.executable, str(MAIN), "node", "join"]
         os.execv(argv[0], argv)  # noqa: S606
     print(f"start the node with: {COMMAND} node join", flush=True)
     return 0

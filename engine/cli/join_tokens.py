@@ -13,7 +13,6 @@ from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.program import PACKAGE
 from engine.cli.remote_address import resolve_remote_address
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.revocation import local_time
 from engine.cli.submit import (
     fetch_config_status,
@@ -63,8 +62,7 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="TIME",
         help="let the join token expire after this time, at most 90d (default: 24h)",
     )
-    add_renamed_flag(
-        create,
+    create.add_argument(
         "--mode",
         type=Policy,
         choices=list(Policy),
@@ -82,8 +80,7 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
             "this address from now on"
         ),
     )
-    add_renamed_flag(
-        create,
+    create.add_argument(
         "--address",
         metavar="ADDRESS",
         help=(

@@ -92,7 +92,7 @@ async def _run_with_console(
         await asyncio.to_thread(apply_fleet_if_changed, config, paths)
         await asyncio.to_thread(_apply_mode, config, paths, args.may, again=again)
         print(f"for a link to the web interface, run: {COMMAND} web", flush=True)
-        words = ["--run-dir", str(paths.root), *(() if already else ("--with-run",))]
+        words = ["--data-dir", str(paths.root), *(() if already else ("--ask-to-stop",))]
         async with foreground_process(sys.executable, str(MAIN), "console", *words) as console:
             ended = engine.wait() if engine is not None else stop.wait()
             await _wait_for_first(console.wait(), ended, stop.wait(), terminal.closed.wait())
@@ -173,7 +173,7 @@ async def _start_engine(
         open_descriptor(_log(paths), os.O_WRONLY | os.O_CREAT | os.O_APPEND), "ab"
     ) as output:
         engine = await asyncio.create_subprocess_exec(
-            *(sys.executable, str(MAIN), "engine", "--config", str(config)),
+            *(sys.executable, str(MAIN), "serve", "engine", "--config", str(config)),
             stdin=asyncio.subprocess.PIPE,
             stdout=output,
             stderr=output,

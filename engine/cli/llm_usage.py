@@ -9,7 +9,6 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli.incident import default_data_dir
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -42,8 +41,7 @@ PUBLISHED = Path(__file__).resolve().parents[2] / "assets" / "model-results.toml
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,

@@ -20,38 +20,7 @@ if TYPE_CHECKING:
     from engine.llm.mcp.settings import ExternalMcpServerConfig
     from engine.stream.past_incidents import PastIncident
 
-__all__ = ["add_arguments", "run"]
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "action",
-        nargs="?",
-        choices=("serve", "ask", "tools"),
-        default="serve",
-        help=(
-            "choose an action: 'serve' runs the MCP server, 'ask' queries your external MCP "
-            "servers about an incident, and 'tools' lists their tools (default: serve)"
-        ),
-    )
-    parser.add_argument(
-        "incident",
-        nargs="?",
-        metavar="ID",
-        default="",
-        help="query the MCP servers about the incident with this ID (default: the newest)",
-    )
-    parser.add_argument(
-        "--config",
-        type=Path,
-        metavar="FILE",
-        help=(
-            "read the list of MCP servers from this settings file (default: the instance's "
-            "settings)"
-        ),
-    )
-    add_ledger_arguments(parser)
-    _add_tool_arguments(parser)
+__all__ = ["run"]
 
 
 def add_serve_arguments(parser: argparse.ArgumentParser) -> None:

@@ -16,7 +16,6 @@ from engine.cli.node_add import add_node
 from engine.cli.node_report import move_warnings, node_table
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.service_argument import entry_for, service_argument
 from engine.cli.spread import add_spread_arguments, run_spread
 from engine.cli.submit import (
@@ -72,8 +71,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "this address from now on; its message bus uses the next free port"
         ),
     )
-    add_renamed_flag(
-        add,
+    add.add_argument(
         "--address",
         dest="at",
         metavar="ADDRESS",
@@ -87,8 +85,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="allow the new node to run a message bus server, for redundancy",
     )
-    add_renamed_flag(
-        add,
+    add.add_argument(
         "--mode",
         dest="may",
         type=Policy,
@@ -139,8 +136,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "most this many times per --period; 0 withdraws the permission (default: 1)"
         ),
     )
-    add_renamed_flag(
-        permit,
+    permit.add_argument(
         "--period",
         dest="within",
         type=parse_duration_argument,

@@ -13,7 +13,6 @@ from engine.cli.component import find_instance
 from engine.cli.engine_selection import add_connect, run_remotely
 from engine.cli.extras import use_downloaded_aws
 from engine.cli.operator_client import OperatorClient, run_engine_request
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.epoch_config import amendments_of, claim
@@ -54,63 +53,10 @@ from engine.web.key import load_or_create_link_key
 from engine.web.link_revocations import LinkRevocations
 from engine.web.links import ALL, MAX_PERSON_LENGTH, PageLinkSigner
 
-__all__ = ["add_arguments", "run"]
+__all__ = ["run"]
 
 TIMEOUT_S = 30.0
 DAY_MS = 86_400_000
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    what = parser.add_mutually_exclusive_group()
-    what.add_argument(
-        "--test",
-        nargs="?",
-        const="",
-        metavar="CHANNEL",
-        help="send, update and resolve a test notification on one channel: "
-        f"{', '.join((*CHANNELS, HANDOVER))} (default: all)",
-    )
-    what.add_argument(
-        "--appoint",
-        action="store_true",
-        help=(
-            "let responders acknowledge incidents and add notes from notification channels "
-            "such as Slack"
-        ),
-    )
-    what.add_argument(
-        "--link",
-        metavar="NAME",
-        help="print a personal link with which NAME can view and acknowledge incidents on a phone",
-    )
-    parser.add_argument(
-        "--days",
-        type=int,
-        default=30,
-        choices=range(1, 366),
-        metavar="N",
-        help="keep the personal link that --link prints valid for N days (default: 30)",
-    )
-    parser.add_argument(
-        "--config",
-        type=Path,
-        metavar="FILE",
-        help=(
-            "read the notification channels for --test from this settings file (default: the "
-            "instance's settings)"
-        ),
-    )
-    add_renamed_flag(
-        parser,
-        "--data-dir",
-        dest="run_dir",
-        type=Path,
-        metavar="DIR",
-        help=(
-            "select the Incident Commander instance by its data directory (default: the "
-            "newest running instance)"
-        ),
-    )
 
 
 def add_status_arguments(parser: argparse.ArgumentParser) -> None:
@@ -121,9 +67,8 @@ def add_status_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_instance_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.set_defaults(test=None, appoint=False, link=None, days=30, config=None)
-    add_renamed_flag(
-        parser,
+    parser.set_defaults(test=None, appoint=False, revoke=False, link=None, days=30, config=None)
+    parser.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,
@@ -177,7 +122,6 @@ def add_link_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--revoke",
         action="store_true",
-        default=argparse.SUPPRESS,
         help="invalidate all existing links of this person or mail address, and print no link",
     )
 
@@ -194,15 +138,14 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: No channel is configured, or a file is invalid.
     """
-    is_status = (args.test, args.link) == (None, None) and not args.appoint
-    if is_status and "connect" in args and (code := run_remotely(args)) is not None:
+    if args.command == "notify status" and (code := run_remotely(args)) is not None:
         return code
     use_downloaded_aws()
     try:
         if args.test is not None:
             return asyncio.run(_test(_settings(args), args.test))
         paths = find_instance(args.run_dir)
-        if getattr(args, "revoke", False):
+        if args.revoke:
             _revoke_links(paths, args.link)
             return 0
         if args.link is not None:

@@ -20,9 +20,14 @@ from engine.cli.first_operator import enrol_first
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.program import PACKAGE
 from engine.cli.remote_address import resolve_remote_address
-from engine.cli.renamed_arguments import RenamedChoice, add_renamed_flag
 from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
-from engine.cli.submit import fetch_config_status, role_name, submit_and_wait, wait_for_next_epoch
+from engine.cli.submit import (
+    ROLES,
+    fetch_config_status,
+    role_name,
+    submit_and_wait,
+    wait_for_next_epoch,
+)
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.installation import COMMAND
@@ -55,7 +60,7 @@ ROLE_DESCRIPTIONS = {
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(
-        dest="action", metavar="invite|accept|enrol|list|dismiss|forget", required=True
+        dest="action", metavar="invite|accept|enrol|list|revoke|forget", required=True
     )
     invite = actions.add_parser(
         "invite",
@@ -65,13 +70,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "name",
         help="invite the person with this name, such as ana; their actions are recorded under it",
     )
-    add_renamed_flag(
-        invite,
+    invite.add_argument(
         "--role",
         dest="duty",
-        action=RenamedChoice,
-        choices=list(OperatorRole),
-        default=OperatorRole.RESPOND,
+        choices=ROLES,
+        default="responder",
         help=(
             "set the invited person's role: an observer can acknowledge and add notes; a "
             "responder can also approve, undo and freeze; an admin can do everything, "
@@ -86,8 +89,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "this address from now on, with a self-signed certificate"
         ),
     )
-    add_renamed_flag(
-        invite,
+    invite.add_argument(
         "--address",
         dest="at",
         metavar="ADDRESS",
@@ -126,22 +128,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "remote servers that you can access",
         )
     )
-    dismiss = actions.add_parser(
-        "dismiss",
+    revoke = actions.add_parser(
+        "revoke",
         help="revoke an operator or an invitation; this also revokes the operators, API clients, invitations and join tokens that the operator added",
     )
-    dismiss.add_argument(
+    revoke.add_argument(
         "name",
         help="revoke the device or API client, or the key or open invitation of the person, with this name",
     )
-    dismiss.add_argument(
+    revoke.add_argument(
         "--keep",
         nargs="+",
-        default=argparse.SUPPRESS,
+        default=(),
         metavar="NAME",
         help="keep the access of these operators and API clients, and of those that they added",
     )
-    add_engine_arguments(dismiss)
+    add_engine_arguments(revoke)
     forget = actions.add_parser(
         "forget", help="delete your key for a remote Incident Commander server from this machine"
     )
@@ -167,9 +169,9 @@ def run(args: argparse.Namespace) -> int:
         case "list":
             where = select_engine(args)
             run_engine_request(lambda: _list(where))
-        case "dismiss":
+        case "revoke":
             where = select_engine(args)
-            name, kept = AuthorId(args.name), getattr(args, "keep", ())
+            name, kept = AuthorId(args.name), args.keep
             run_engine_request(lambda: revoke_operator(OperatorClient(where), name, kept))
             if isinstance(where, DataPaths):
                 where.client_key(args.name).unlink(missing_ok=True)
@@ -189,7 +191,7 @@ def _print_line(line: str) -> None:
 
 
 async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
-    name, duty = AuthorId(args.name), args.duty
+    name, duty = AuthorId(args.name), ROLES[args.duty]
     asking, once = OperatorClient(where), _OneTimeKey()
     standing = await fetch_config_status(asking)
     if standing.fold < OperatorInvited.SINCE or not standing.people:  # Older log or engine.

@@ -10,7 +10,6 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments
 from engine.cli.node_selection import select_engine_or_node
 from engine.cli.operator_client import OperatorClient, run_engine_request
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.service_argument import selected_entry, service_argument
 from engine.cli.submit import fetch_config_status, own_node, resolve_service, submit_and_wait
 from engine.consensus.cluster.instances import label_of
@@ -19,7 +18,7 @@ from engine.core.codec import Malformed
 from engine.core.durations import parse_duration_s
 from engine.core.types import MAX_TEXT, CommandId, MaintenanceEnded, MaintenanceStarted, ServiceName
 
-__all__ = ["add_arguments", "run"]
+__all__ = ["run"]
 
 MAX_DURATION_S = 30 * 86_400
 TIMEOUT_S = 20.0
@@ -51,16 +50,6 @@ def parse_maintenance_duration(text: str) -> int:
     return found
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "service",
-        type=service_argument,
-        nargs="*",
-        help="put these services into maintenance (default: list the maintenance windows)",
-    )
-    _add_window_options(parser)
-
-
 def _add_window_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--for",
@@ -70,8 +59,7 @@ def _add_window_options(parser: argparse.ArgumentParser) -> None:
         metavar="TIME",
         help="end the maintenance window after this time, such as 30m or 1h30m (default: 1h)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--reason",
         dest="why",
         metavar="TEXT",

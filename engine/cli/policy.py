@@ -23,7 +23,6 @@ from engine.cli.operator_client import (
     run_engine_request,
 )
 from engine.cli.prompts import TerminalPrompter
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import fetch_config_status, require_role
 from engine.config.loader import read_policy
 from engine.consensus.cluster.operator_requests import (
@@ -44,40 +43,11 @@ from engine.core.paths import DataPaths
 from engine.core.types import OperatorRole, RiskLevel
 from engine.stream.remote import RemoteEngine
 
-__all__ = ["PolicyChangeRequest", "add_arguments", "run"]
+__all__ = ["PolicyChangeRequest", "run"]
 
 TIMEOUT_S = 90.0
 """Default timeout. Ending an epoch takes about 130 to 190 batches, which is seconds on an idle machine."""
 PROGRESS_INTERVAL_S = 2.0
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "word",
-        nargs="?",
-        choices=["set"],
-        help="apply the policy in FILE (default: show the active policy)",
-    )
-    parser.add_argument(
-        "file",
-        nargs="?",
-        type=Path,
-        metavar="FILE",
-        help=(
-            "read the new policy (which fixes may run without approval) from this policy "
-            "file or settings file"
-        ),
-    )
-    add_engine_arguments(parser)
-    add_renamed_flag(
-        parser,
-        "--timeout",
-        dest="within",
-        type=float,
-        default=TIMEOUT_S,
-        metavar="S",
-        help=f"wait up to S seconds for the policy to take effect (default: {TIMEOUT_S:.0f})",
-    )
 
 
 def add_show_arguments(parser: argparse.ArgumentParser) -> None:
@@ -100,8 +70,7 @@ def add_set_arguments(parser: argparse.ArgumentParser) -> None:
         ),
     )
     add_engine_arguments(parser)
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--timeout",
         dest="within",
         type=float,

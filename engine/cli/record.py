@@ -6,7 +6,6 @@ from datetime import datetime
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -29,8 +28,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="save the recorded metrics, logs and traces in this new directory",
     )
     where = parser.add_mutually_exclusive_group()
-    add_renamed_flag(
-        where,
+    where.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,

@@ -17,7 +17,6 @@ from engine.cli.incident import (
     default_data_dir,
     terminal_width,
 )
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.types import FaultKind
@@ -47,8 +46,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "the newest incident)"
         ),
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--dir",
         dest="folder",
         type=Path,
@@ -77,8 +75,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default="",
         help="show only runbooks and incidents for this type of fault",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--limit",
         dest="most",
         type=_parse_limit,

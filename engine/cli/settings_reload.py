@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from engine._compat.settings import read_aliased_toml
 from engine.cli.unit_paths import restart_command
 from engine.config.loader import EngineSettings, copy_settings, settings_of
 from engine.core.installation import COMMAND
@@ -11,6 +10,7 @@ from engine.core.io.files import replace_file
 from engine.core.io.toml_files import make_private, toml_text
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import lock_holder_pid
+from engine.migrations.settings import read_aliased_toml
 
 __all__ = ["has_live_changes", "reload_settings"]
 

@@ -7,7 +7,6 @@ from contextlib import suppress
 
 import msgspec
 
-from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.operator_client import POLL_INTERVAL_S, RESUBMIT_AFTER_S, OperatorClient
 from engine.cli.service_argument import selected_entry
@@ -58,6 +57,12 @@ _POSTPONED = (Rejection.SIGN_AGAIN, Rejection.EPOCH_FULL, Rejection.WRONG_EPOCH)
 """The rejections that no longer apply in a later epoch."""
 OperationFactory = Callable[[CommandId], Operation]
 """A function that builds an operation from its command ID."""
+ROLES = {
+    "observer": OperatorRole.ANSWER,
+    "responder": OperatorRole.RESPOND,
+    "admin": OperatorRole.GOVERN,
+}
+"""Each role by the name that users type and see."""
 
 
 async def fetch_config_status(asking: OperatorClient, command: str = "") -> ClusterConfigStatus:
@@ -122,7 +127,7 @@ def fleet_change(standing: ClusterConfigStatus, wanted: Manifest) -> OperationFa
 
 def role_name(role: OperatorRole) -> str:
     """Return the name that users see for ``role``, which differs from its stored value."""
-    return renamed_values("duty").get(role, role)
+    return next(name for name, named in ROLES.items() if named is role)
 
 
 def require_role(

@@ -10,7 +10,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.net.access import AccessScope, Grant
 from engine.stream.issued_tokens import IssuedTokens
@@ -24,8 +23,7 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,

@@ -9,7 +9,6 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.fleet import format_fleet
 from engine.cli.operator_client import OperatorClient, run_engine_request
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.service_argument import selected_entry, service_argument
 from engine.cli.submit import (
     fetch_config_status,
@@ -56,16 +55,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "for approval, and 'auto' runs them"
         ),
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--fix",
         dest="repair",
         choices=REPAIRS,
         help="apply the new mode (observe, ask or auto) only to this type of fix (default: all "
         "types)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--force",
         dest="anyway",
         action="store_true",

@@ -17,7 +17,6 @@ from engine.cli.engine_state import read_state
 from engine.cli.install_systemd import restart_units
 from engine.cli.installed_units import installed_units
 from engine.cli.operator_client import POLL_INTERVAL_S, OperatorClient, run_engine_request
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
 from engine.config.loader import read_settings
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, decode_catalogue
@@ -54,8 +53,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "newest running instance)"
         ),
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--cancel",
         dest="back",
         action="store_true",
@@ -66,8 +64,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="upgrade even if a node or the actuator is unreachable or runs an older release",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--timeout",
         dest="within",
         type=float,

@@ -13,7 +13,6 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine._compat.settings import AliasedToml, read_aliased_toml
 from engine.changes.settings import ChangesConfig
 from engine.checks.plugins.settings import CommandCheckConfig
 from engine.checks.settings import ChecksConfig
@@ -45,6 +44,7 @@ from engine.integrations.aws.scope import AwsConfig
 from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.settings import LlmConfig
+from engine.migrations.settings import AliasedToml, read_aliased_toml
 from engine.notify.secrets import used_secrets, variable_of
 from engine.notify.settings import NotifyConfig
 from engine.platforms.custom_parameters import ParameterizedBinding

@@ -15,7 +15,6 @@ from typing import Any
 
 import msgspec
 
-from engine._compat.settings import AliasedToml, read_aliased_toml
 from engine.consensus.cluster.fleet_manifest import (
     _PATTERN,
     MAX_SERVICES,
@@ -27,6 +26,7 @@ from engine.consensus.cluster.fleet_manifest import (
 )
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
+from engine.migrations.settings import AliasedToml, read_aliased_toml
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = [
@@ -240,7 +240,7 @@ def manifest_text(manifest: Manifest) -> str:
     lines = _pairs(
         {key: it for key, it in found.items() if not isinstance(it, dict | list | tuple)}
     )
-    lines += ["", "[objective]", *_pairs(found["objective"])]
+    lines += ["", "[slo]", *_pairs(found["objective"])]
     for table in ("service", "call", "watch"):
         for row in found.get(table, ()):
             lines += ["", f"[[{table}]]", *_pairs(row)]

@@ -24,7 +24,7 @@ _CODE_READERS = (
     "_frozen_importlib",
     "zipimport",
     "linecache",
-    "engine._compat.tables",
+    "engine.migrations.tables",
 )
 """The modules that read the product's own code."""
 

@@ -11,11 +11,11 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine._compat.settings import read_aliased_toml
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.child_config import read_child_config, write_child_config
 from engine.llm.prices import Dollars, Price
+from engine.migrations.settings import read_aliased_toml
 
 LOOPBACK = frozenset({"127.0.0.1", "::1", "localhost"})
 CHEAP_ON_BEDROCK = "us.anthropic.claude-haiku-5-5"

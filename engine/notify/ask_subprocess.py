@@ -63,10 +63,10 @@ class AskRunner:
         Raises:
             Malformed: The command failed or timed out. The message gives the reason.
         """
-        words = [] if by_model else ["--no-model"]
+        words = [] if by_model else ["--no-llm"]
         child = await asyncio.create_subprocess_exec(
             *(sys.executable, str(CODE_ROOT / "main.py"), "ask", "--json", *words),
-            *("--run-dir", str(self._run), "--", text),
+            *("--data-dir", str(self._run), "--", text),
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,

@@ -12,9 +12,9 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from engine._compat.settings import read_aliased_toml
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
+from engine.migrations.settings import read_aliased_toml
 from engine.notify.oncall_schedule import is_on_duty, parse_shifts
 
 PAGING_CHANNELS = ("pagerduty", "ntfy", "command", "apprise", "mail", "sns")

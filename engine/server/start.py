@@ -115,13 +115,13 @@ def swarm_children(
 
 def actuator_child(paths: DataPaths) -> Child:
     """Return the child process definition for the actuator."""
-    argv = [sys.executable, str(MAIN), "actuator", "--run-dir", str(paths.root)]
+    argv = [sys.executable, str(MAIN), "serve", "actuator", "--data-dir", str(paths.root)]
     return Child("actuator", argv, paths.actuator / "actuator.err")
 
 
 def notifier_child(paths: DataPaths, environment: Mapping[str, str] | None) -> Child:
     """Return the child process definition for the notifier. ``environment`` holds its secrets, if any."""
-    argv = [sys.executable, str(MAIN), "teller", "--run-dir", str(paths.root)]
+    argv = [sys.executable, str(MAIN), "serve", "notifier", "--data-dir", str(paths.root)]
     if paths.apart is not None:
         argv += ["--private-dir", str(paths.apart)]
     # The notifier outlives the engine, so that it can report that the engine was killed.
@@ -140,7 +140,7 @@ def llm_worker_child(paths: DataPaths, key: Mapping[str, str]) -> Child:
 
     ``key`` holds the environment variables with the LLM API key, which no other process receives.
     """
-    argv = [sys.executable, str(MAIN), "scribe", "--run-dir", str(paths.root)]
+    argv = [sys.executable, str(MAIN), "serve", "llm", "--data-dir", str(paths.root)]
     if paths.apart is not None:
         argv += ["--private-dir", str(paths.apart)]
     environment = {**os.environ, **key} if key else None

@@ -24,9 +24,9 @@ REMOTE_QUERIES: Mapping[tuple[str, ...], Mapping[str, str]] = {
     ("ask",): {
         "--json": _FLAG,
         "--line": _ANY,
-        "--no-model": _FLAG,
+        "--no-llm": _FLAG,
         "--postmortem": _FLAG,
-        "--strong": _FLAG,
+        "--fallback-model": _FLAG,
     },
     ("change", "list"): {
         **_FIND,
@@ -48,9 +48,9 @@ REMOTE_QUERIES: Mapping[tuple[str, ...], Mapping[str, str]] = {
     ("incident", "show"): {"--json": _FLAG, "--utc": _FLAG},
     ("incident", "investigate"): {"--background": _FLAG, "--fallback-model": _FLAG},
     ("incident", "export"): {"--format": _ANY, "--utc": _FLAG},
-    ("report",): {"--day": _FLAG, "--format": _ANY, "--since": _ANY, "--week": _FLAG},
-    ("runbook",): {**_FIND, "--json": _FLAG, "--most": _ANY},
-    ("tell",): {},  # The released name of ``notify status``.
+    ("incident", "report"): {"--day": _FLAG, "--format": _ANY, "--since": _ANY, "--week": _FLAG},
+    ("incident", "runbook"): {**_FIND, "--json": _FLAG, "--limit": _ANY},
+    ("notify", "status"): {},
 }
 """The allowed options of each command, and the kind of value that each option takes."""
 

@@ -96,7 +96,7 @@ def _connect(
     _exit_on_signal()
     with open_tunnel(cloud, names, port, shelf.make().path / f"tunnel-{port}.log", _print_line):
         if args.accept and (
-            code := _run_command(place, "operator", "accept", args.accept, "--as", names.prefix)
+            code := _run_command(place, "access", "accept", args.accept, "--as", names.prefix)
         ):
             return code
         there = names.prefix

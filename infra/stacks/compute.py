@@ -180,7 +180,7 @@ def _add_swarm_services(ground: _ComputeContext) -> None:
         ground,
         "actuator",
         "actuator",
-        ["--door", f"{ALL_INTERFACES}:{FREEZE_PORT}"],
+        ["--freeze-at", f"{ALL_INTERFACES}:{FREEZE_PORT}"],
         zones[1 % len(zones)],
     )
     _register_dns_name(ground, actuator, "actuator")
@@ -198,7 +198,7 @@ def _engine_arguments(ground: _ComputeContext) -> list[str]:
             if environment.is_single_task
             else ("--actuator", f"{_host(ground, 'actuator')}:{FREEZE_PORT}")
         ),
-        *("--let-in", f"{ALL_INTERFACES}:{STREAM_PORT}"),
+        *("--remote-listen", f"{ALL_INTERFACES}:{STREAM_PORT}"),
         *(
             word
             for name, key in sorted(environment.owner.operators.items())
@@ -265,7 +265,7 @@ def _add_component(
         name,
         image=ground.image,
         container_name=name,
-        command=[role, "--run-dir", *directories, *words],
+        command=["serve", role, "--data-dir", *directories, *words],
         environment={**_task_environment(ground), **_llm_environment(ground, name)},
         readonly_root_filesystem=True,
         user=ground.files.user_of(BUS if role == BUS else name),

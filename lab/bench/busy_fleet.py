@@ -252,7 +252,7 @@ async def _running_engine(folder: Path, names: Sequence[str]) -> AsyncGenerator[
     argv = (sys.executable, str(MAIN), "engine", "--config", str(config))
     with (folder / "engine.log").open("wb") as output:
         engine = await asyncio.create_subprocess_exec(
-            *(*argv, "--run-dir", str(paths.root)),
+            *(*argv, "--data-dir", str(paths.root)),
             stdin=asyncio.subprocess.PIPE,
             stdout=output,
             stderr=output,

@@ -11,11 +11,9 @@ from pathlib import Path
 import msgspec
 
 from chaos.drill.environment import EnvironmentFailure
-from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.doctor import DEMO_PACKAGES
 from engine.cli.extras import ensure
-from engine.cli.renamed_arguments import RenamedChoice
 from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
 from engine.core.codec import Malformed
 from lab.bench import consensus, stream, under_attack
@@ -35,13 +33,13 @@ SUBJECTS = (
     "loop",
     "consensus",
     "stream",
-    "senses",
-    "hindsight",
+    "detectors",
+    "backtest",
     "fleet",
     "access-logs",
     "year",
-    "library",
-    "council",
+    "runbook-search",
+    "plan-assessment",
     "five",
     "poison",
     "routing",
@@ -54,22 +52,22 @@ MAP = "map"
 """The time to map a host. ``--list`` leaves it out, because it needs nginx."""
 NODES = "nodes"
 """The cost of 5 and 50 nodes. ``--list`` leaves it out, because it needs nginx and namespaces."""
-ABLATION = "worth"
+ABLATION = "ablation"
 """The ablation study. It has no target, takes long, and is for developers who change the rules."""
 DURATIONS = {
     "loop": "two minutes",
     "peers": "six minutes",
     "consensus": "three minutes",
     "stream": "five minutes",
-    "senses": "one minute",
-    "hindsight": "half a minute",
+    "detectors": "one minute",
+    "backtest": "half a minute",
     "fleet": "three minutes",
     "access-logs": "one minute",
     "map": "ten seconds",
     "nodes": "five minutes",
     "year": "one minute",
-    "library": "one minute",
-    "council": "two minutes",
+    "runbook-search": "one minute",
+    "plan-assessment": "two minutes",
     "five": "three minutes",
     "poison": "half a minute",
     "routing": "one minute",
@@ -85,8 +83,8 @@ METHOD_NOTES = {
         "five replicas in one process, every vote log synced with fdatasync."
     ),
     "stream": "CPU time of the server; medians of interleaved rounds.",
-    "senses": "CPU time on one core; medians of the rounds.",
-    "hindsight": (
+    "detectors": "CPU time on one core; medians of the rounds.",
+    "backtest": (
         "CPU time for eight hours of telemetry, extrapolated to a month on two cores; no "
         "server is queried."
     ),
@@ -95,8 +93,8 @@ METHOD_NOTES = {
     "map": "CPU time of a first map, with one process for each site; interleaved rounds, medians.",
     "nodes": "CPU time and memory of the processes on the engine's host, as reported by the kernel.",
     "year": "Wall-clock time; startups with and without a snapshot alternate; medians.",
-    "library": "CPU time on one core; synthetic texts with the word frequencies of a natural language.",
-    "council": (
+    "runbook-search": "CPU time on one core; synthetic texts with the word frequencies of a natural language.",
+    "plan-assessment": (
         "In virtual time: seeded plans that are plausible but wrong, the right plans, and "
         "plans from other sources."
     ),
@@ -119,7 +117,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "subject",
         nargs="?",
-        action=RenamedChoice,
         choices=(*SUBJECTS, PEERS, MAP, NODES, ABLATION),
         help="run the benchmark with this name; --list shows the names",
     )
@@ -228,7 +225,7 @@ def run(args: argparse.Namespace) -> int:
         print("\n".join(SUBJECTS))
         return 0
     if args.subject is None:
-        names = (renamed_values("subject").get(it, it) for it in (*SUBJECTS, PEERS))
+        names = (*SUBJECTS, PEERS)
         raise CommandError(f"choose a benchmark: {', '.join(names)}", exit_code=2)
     if args.json is not None and not args.json.parent.is_dir():
         raise CommandError(f"{args.json}: the directory does not exist", exit_code=2)
@@ -267,10 +264,10 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
             return [lambda: consensus.measure(say=sitting), lambda: under_attack.bench(sitting)]
         case "stream":
             return [lambda: stream.bench(args.repeat or stream.ROUNDS, args.clients, sitting)]
-        case "senses" | "hindsight" as subject:
+        case "detectors" | "backtest" as subject:
             from lab.bench import backtest, detectors
 
-            bench = {"senses": detectors.bench, "hindsight": backtest.bench}[subject]
+            bench = {"detectors": detectors.bench, "backtest": backtest.bench}[subject]
             return [lambda: bench(args.repeat or STARTS, sitting)]
         case "fleet":
             return _fleets(args.services, sitting)
@@ -287,7 +284,7 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
                 "nodes": lambda: node_cost.bench(args.idle),
             }
             return [scaling[subject]]
-        case "library":
+        case "runbook-search":
             from lab.bench import runbook_search
 
             found = (
@@ -296,7 +293,7 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
                 else []
             )
             return [*found, lambda: runbook_search.bench(args.repeat or STARTS, sitting)]
-        case "council" | "five" as subject:
+        case "plan-assessment" | "five" as subject:
             from lab.bench import (
                 external_plan_assessment,
                 guarded_plan_assessment,
@@ -305,7 +302,7 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
             )
 
             parts = {
-                "council": (
+                "plan-assessment": (
                     plan_assessment.bench,
                     external_plan_assessment.bench,
                     guarded_plan_assessment.bench,

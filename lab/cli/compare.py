@@ -10,7 +10,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from lab.evaluation import ground_truth, nab_score, single_series, strengths, warning_measures
 from lab.evaluation.calibration import HIGH_CONFIDENCE, calibration
@@ -81,8 +80,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "diagnosis, or 'warnings' for forecasts that a resource runs out (default: "
         "cause)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--anomalies",
         dest="signs",
         type=Path,

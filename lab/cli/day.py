@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
 from engine.cli.component import add_optional_data_dir, find_instance
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
@@ -53,8 +52,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "the agents at intervals",
     )
     parser.add_argument("--yes", action="store_true", help="start without asking for confirmation")
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--restart",
         dest="anew",
         action="store_true",

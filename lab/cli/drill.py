@@ -37,7 +37,6 @@ from engine.cli import CommandError
 from engine.cli.component import swarm_size
 from engine.cli.doctor import DEMO_PACKAGES
 from engine.cli.extras import ensure
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
@@ -76,8 +75,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="test whether 200 malicious texts in logs, changes and runbooks can mislead the "
         "agents; takes a minute and starts no services",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--llm",
         dest="models",
         type=Path,
@@ -105,8 +103,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "a scripted runbook, plain restarts or none; can be repeated (default: swarm; "
         "with --report, all except rulebook)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--agent-fault",
         dest="against_swarm",
         choices=AGENT_FAULTS,
@@ -148,8 +145,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="write an HTML and a Markdown report to this directory that compares the repair "
         "strategies; an interrupted comparison resumes",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--parallel",
         dest="at_once",
         type=int,

@@ -13,10 +13,8 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.parallel import parallel_map
-from engine.cli.renamed_arguments import RenamedChoice, add_renamed_flag
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Objective
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -41,7 +39,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         os.environ.setdefault(name, "1")
     from lab.evaluation.methods import METHODS, OWN
 
-    renamed = renamed_values("method")
     parser.add_argument(
         "folder",
         type=Path,
@@ -65,15 +62,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--method",
-        action=RenamedChoice,
         choices=METHODS,
         default=OWN.name,
         metavar="NAME",
         help=f"evaluate this method (default: {OWN.name}). "
-        + "; ".join(f"{renamed.get(it.name, it.name)}: {it.summary}" for it in METHODS.values()),
+        + "; ".join(f"{it.name}: {it.summary}" for it in METHODS.values()),
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--slo",
         dest="objective",
         metavar="PERMILLE/MS",

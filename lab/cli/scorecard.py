@@ -14,7 +14,6 @@ import msgspec
 import platformdirs
 
 from engine.cli import CommandError
-from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from lab.replay.cutting import save_recordings
@@ -51,8 +50,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FLEET",
         help=f"inject faults into these test applications: {', '.join(fleet_names())} (default: all)",
     )
-    add_renamed_flag(
-        parser,
+    parser.add_argument(
         "--scenario",
         dest="scene",
         action="extend",

@@ -42,7 +42,7 @@ _EVEN = EvaluationMethod(
     partial(own_diagnosis, weights=EQUAL_WEIGHTS),
 )
 _ANOMALY_METHOD = EvaluationMethod(
-    "signs", "every anomaly that the engine's detectors find", AnomalyReporter, no_diagnosis
+    "anomalies", "every anomaly that the engine's detectors find", AnomalyReporter, no_diagnosis
 )
 
 
@@ -79,13 +79,13 @@ _BASELINES = (
 )
 _MERGED_AGENT_METHODS = (
     EvaluationMethod(
-        "council",
+        "merged-agents",
         "merges the diagnoses of five agents, each with its own degraded telemetry",
         MergedAgentDiagnosis,
         own_diagnosis,
     ),
     EvaluationMethod(
-        "council-traitor",
+        "merged-byzantine",
         "like merged-agents, with one worst-case Byzantine agent",
         partial(MergedAgentDiagnosis, traitors=1),
         own_diagnosis,

@@ -117,7 +117,7 @@ class Product:
         return "http://127.0.0.1"
 
     async def _connect(self) -> None:
-        await self._run("connect.log", "connect", "--yes", "--may", "auto", "--no-start")
+        await self._run("connect.log", "connect", "--yes", "--mode", "auto", "--no-start")
 
     async def _start(self) -> None:
         with (self._directory / "engine.log").open("ab") as log:

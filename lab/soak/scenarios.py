@@ -7,12 +7,12 @@ from typing import Annotated
 
 import msgspec
 
-from engine._compat.settings import AliasedToml
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import parse_toml
 from engine.core.types import RuntimeParameterKind
+from engine.migrations.settings import AliasedToml
 from engine.remediation.resources.bindings import on_this_machine
 from engine.telemetry.adapters.synthetic_probe import entry_service
 

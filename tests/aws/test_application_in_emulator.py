@@ -158,9 +158,9 @@ class Deployed:
     def operator(self, word: str) -> subprocess.CompletedProcess[str]:
         """Freeze or unfreeze directly at the actuator, as an operator does without an engine."""
         command = Path(f"/proc/{self.pid(ACTUATOR)}/cmdline").read_bytes().split(b"\0")
-        door = command[command.index(b"--door") + 1].decode()
+        door = command[command.index(b"--freeze-at") + 1].decode()
         return subprocess.run(
-            [sys.executable, str(REPOSITORY / "main.py"), word, "--run-dir", str(self.paths.root),
+            [sys.executable, str(REPOSITORY / "main.py"), word, "--data-dir", str(self.paths.root),
              "--actuator", door, "--key", str(self.engines.key_file(NAMES.prefix))],
             capture_output=True, text=True, check=False,
         )  # fmt: skip
@@ -339,6 +339,6 @@ async def test_the_swarm_fixes_outages_after_an_agent_a_bus_server_and_the_actua
 
     # During a long freeze the agents may have started another attempt. It only matters that an
     # action ran.
-    assert deployed.operator("thaw").stdout.startswith("unfrozen")
+    assert deployed.operator("unfreeze").stdout.startswith("unfrozen")
     await deployed.recovered(sick, closed=1)
     os.kill(stopped, signal.SIGCONT)

@@ -41,7 +41,7 @@ async def test_an_alarm_is_remediated_on_aws_and_the_ledger_copy_verifies(
     queue, config = prepare_engine(aws, tmp_path)
     paths = DataPaths(tmp_path / "run")
     engine = await asyncio.create_subprocess_exec(
-        sys.executable, "main.py", "--traceback", "engine", "--config", str(config), "--run-dir", str(paths.root),
+        sys.executable, "main.py", "--traceback", "serve", "engine", "--config", str(config), "--data-dir", str(paths.root),
         cwd=REPOSITORY, env={**os.environ, **aws.environment()}, stdin=asyncio.subprocess.PIPE,
     )  # fmt: skip
     try:
@@ -86,7 +86,7 @@ async def _copy_verifies(aws: RunningEmulator, paths: DataPaths) -> None:
     async def verified() -> bool:
         nonlocal answer
         process = await asyncio.create_subprocess_exec(
-            sys.executable, str(REPOSITORY / "main.py"), "verify", "--trust", str(paths.genesis),
+            sys.executable, str(REPOSITORY / "main.py"), "admin", "verify", "--trust", str(paths.genesis),
             "dynamodb:ledger", cwd=paths.root, env=environment, stdout=asyncio.subprocess.PIPE,
         )  # fmt: skip
         answer, _ = await process.communicate()

@@ -121,7 +121,7 @@ async def test_a_task_runs_our_program_with_its_volume_and_leaves_its_exit_code(
     missing = "/var/lib/log/none.sqlite"
     definition = define(
         aws,
-        ["verify", missing],
+        ["admin", "verify", missing],
         image="incident-commander:local",
         mountPoints=[{"sourceVolume": "log", "containerPath": "/var/lib/log"}],
     )

@@ -14,7 +14,6 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from engine._compat.settings import AliasedToml
 from engine.checks.collector import CheckUnavailableError
 from engine.checks.datastores.read.credentials import configured_password
 from engine.cli.doctor_secrets import examine_secrets
@@ -28,6 +27,7 @@ from engine.core.net.access import ListenConfig
 from engine.core.paths import DataPaths
 from engine.core.redaction import redact_output
 from engine.llm.credentials import read_key
+from engine.migrations.settings import AliasedToml
 from engine.notify.channel import DeliveryError
 from engine.notify.channel_check import sample_notifications
 from engine.notify.channels.sns import SnsChannel, render_sns_message

@@ -362,13 +362,13 @@ def test_every_task_command_is_accepted_by_our_command_line(
             monkeypatch.setenv(variable["Name"], variable["Value"])
         words = container["Command"]
 
-        args = make_parser(words[0]).parse_args(words)
+        args = make_parser().parse_args(words)
 
-        said.add((container["Name"], words[0]))
+        said.add((container["Name"], words[1]))
         assert (str(args.run_dir), str(args.private_dir)) == (SHARED_DIR, PRIVATE_DIR)
         mounts = {mount["ContainerPath"] for mount in container["MountPoints"]}
         assert {SHARED_DIR, PRIVATE_DIR} <= mounts
-        if words[0] != "bus":
+        if words[1] != "bus":
             assert [urlsplit(server).hostname for server in args.bus] == [
                 f"bus-{number}.ic-prod.internal" for number in (1, 2, 3)
             ]

@@ -401,9 +401,9 @@ def test_any_command_that_takes_an_engine_is_given_this_one(
 
     assert ran() == [("console", *there)]
     assert ran("--window") == [("window", *there)]
-    assert ran("--do", "operator", "invite", "ben") == [("operator", "invite", "ben", *there)]
+    assert ran("--do", "access", "invite", "ben") == [("access", "invite", "ben", *there)]
     assert ran("--accept", "ben@127.0.0.1:8713/x") == [
-        ("operator", "accept", "ben@127.0.0.1:8713/x", "--as", "ic-prod"),
+        ("access", "accept", "ben@127.0.0.1:8713/x", "--as", "ic-prod"),
         ("console", *there),
     ]
     port = free_port()

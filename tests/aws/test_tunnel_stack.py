@@ -104,7 +104,7 @@ def test_the_engine_is_given_its_operators_and_remote_listen_address(prod_assemb
     task = one(prod_assembly, "AWS::ECS::TaskDefinition", Family="ic-prod-engine")["Properties"]
     words = task["ContainerDefinitions"][0]["Command"]
 
-    assert words[words.index("--let-in") + 1] == f"0.0.0.0:{STREAM_PORT}"
+    assert words[words.index("--remote-listen") + 1] == f"0.0.0.0:{STREAM_PORT}"
     assert words[words.index("--operator") + 1] == f"ana={OPERATORS['ana']}"
     assert not [
         it

@@ -1,6 +1,6 @@
 """The whole deployment cycle: deploy, check, bad update, rollback and destroy.
 
-This test checks the outcomes. ``main.py bench deploy`` measures the times.
+This test checks the outcomes. ``main.py lab bench deploy`` measures the times.
 """
 
 import contextlib

@@ -72,7 +72,7 @@ class ClusterShop:
         file.write_text("".join(kept))
         self._run("connect", connect)
         by_hand(lambda: "data directory " in self.said("connect"), 90, self.said("connect"))
-        self._run("story", command("console", "--plain", "--run-dir", str(self.run_folder)))
+        self._run("story", command("console", "--plain", "--data-dir", str(self.run_folder)))
         self.wait_for(("ready",), WATCHES_WITHIN_S)
 
     def close(self) -> None:

@@ -35,13 +35,13 @@ def by_hand(condition: Callable[[], object], within_s: float, what: str) -> None
 
 
 class Up:
-    """A running ``main.py up``, or an installed ``program``, with line output sent to a file."""
+    """A running ``main.py demo``, or an installed ``program``, with line output sent to a file."""
 
     def __init__(self, folder: Path, *words: str, program: Sequence[str] = ()) -> None:
         self.output = folder / "output.txt"
         with self.output.open("wb") as output:
             self.process = subprocess.Popen(
-                [*program, "up", *words] if program else command("up", *words),
+                [*program, "demo", *words] if program else command("demo", *words),
                 cwd=folder if program else ROOT,
                 env=environment(folder / "state"),
                 stdin=subprocess.DEVNULL,

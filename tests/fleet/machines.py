@@ -103,14 +103,22 @@ class Machines:
             )
 
     def _words(self, name: str) -> list[str]:
-        at = ["--run-dir", str(self.shared), "--private-dir", str(self.private(name))]
+        at = ["--data-dir", str(self.shared), "--private-dir", str(self.private(name))]
         door = f"{self.host('actuator')}:{DOOR}"
         if name == "engine":
-            return ["engine", *at, "--config", str(self.folder / "swarm.toml"), "--actuator", door]
+            return [
+                "serve",
+                "engine",
+                *at,
+                "--config",
+                str(self.folder / "swarm.toml"),
+                "--actuator",
+                door,
+            ]
         if name == "actuator":
-            return ["actuator", *at, "--freeze-at", door]
+            return ["serve", "actuator", *at, "--freeze-at", door]
         if name in AGENTS:
-            return ["agent", *at, "--id", name]
+            return ["serve", "agent", *at, "--id", name]
         peers = [w for other in BUSES for w in ("--peer", f"{self.host(other)}:{SERVERS}")]
         here = [
             "--listen",
@@ -118,7 +126,7 @@ class Machines:
             "--routes",
             f"{self.host(name)}:{SERVERS}",
         ]
-        return ["bus", *at, "--name", name, "--cluster", "swarm", *here, *peers]
+        return ["serve", "bus", *at, "--name", name, "--cluster", "swarm", *here, *peers]
 
     def kill(self, name: str) -> None:
         self._processes[name].kill()

@@ -172,7 +172,9 @@ class OwnFleet:
         """Start the engine first, because the services need its ingest token."""
         config = str(self.folder / "tickets.toml")
         self._run(
-            "engine", *command("engine", "--config", config, "--run-dir", str(self.paths.root))
+            "serve",
+            "engine",
+            *command("serve", "engine", "--config", config, "--data-dir", str(self.paths.root)),
         )
         by_hand(self.paths.door_token.exists, 30, f"no token: {self.said('engine')}")
         self._run(
@@ -185,7 +187,7 @@ class OwnFleet:
             self._configured(),
         )
         by_hand(self.socket.exists, 20, f"no socket: {self.said('supervisord')}")
-        self._run("story", *command("console", "--plain", "--run-dir", str(self.paths.root)))
+        self._run("story", *command("console", "--plain", "--data-dir", str(self.paths.root)))
 
     def _configured(self) -> str:
         told = f'DOORS="http://127.0.0.1:{self.doors}",TOKEN="{self.paths.door_token}"'
@@ -263,13 +265,13 @@ class OwnFleet:
 
     def verify(self) -> str:
         """Return the offline verifier's output for the instance's ledger."""
-        return self._said_by("verify", str(self.paths.engine_ledger))
+        return self._said_by("admin", "verify", str(self.paths.engine_ledger))
 
     def replay(self) -> ReportedResult:
         """Evaluate the instance's recording and return the result."""
         recording, results = self.folder / "recording", self.folder / "results.jsonl"
-        self._said_by("record", str(recording), "--run-dir", str(self.paths.root))
-        self._said_by("evaluate", str(recording), "--out", str(results))
+        self._said_by("lab", "record", str(recording), "--data-dir", str(self.paths.root))
+        self._said_by("lab", "evaluate", str(recording), "--out", str(results))
         (said,) = read_lines(results).values()
         return said
 

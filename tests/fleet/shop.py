@@ -45,7 +45,7 @@ class RunningShop:
         self._errors = (folder / "fleet.err").open("ab")
         self.started_s = time.monotonic()
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "chaos.fleet", "--run-dir", str(folder)],
+            [sys.executable, "-m", "chaos.fleet", "--data-dir", str(folder)],
             cwd=ROOT,
             stdin=subprocess.PIPE,
             stdout=self._errors,

@@ -30,7 +30,7 @@ async def test_an_assistant_reads_everything_and_gets_commands_to_show(
     ledger = write_ledger(fixed_crash(), tmp_path)
     command = StdioServerParameters(
         command=sys.executable,
-        args=[str(ROOT / "main.py"), "mcp", "--ledger", str(ledger)],
+        args=[str(ROOT / "main.py"), "serve", "mcp", "--ledger", str(ledger)],
         env={"XDG_CACHE_HOME": str(tmp_path / "cache")},
     )
 

@@ -97,5 +97,5 @@ async def test_tools_are_called_after_the_built_in_text_and_their_output_can_be_
     assert "▲ this answer relies on unverified external text: query_logs of cluster" in written
     name = written.partition("exhausted. [")[2].partition("]")[0]
     assert name.startswith("cluster/query_logs@")
-    assert main.main(["ask", "--run-dir", str(paths.root), name]) == 0
+    assert main.main(["ask", "--data-dir", str(paths.root), name]) == 0
     assert "> payments: pool exhausted" in capsys.readouterr().out

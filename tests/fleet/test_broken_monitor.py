@@ -304,7 +304,7 @@ def test_a_damaged_record_of_actions_is_kept_and_paged(server: Server) -> None:
 
 def test_without_a_quorum_a_later_failure_pages_again(server: Server) -> None:
     server.start()
-    agents = list(server.host.processes(f"agent --run-dir {DATA}"))
+    agents = list(server.host.processes(f"agent --data-dir {DATA}"))
 
     server.shell(f"kill -STOP {' '.join(agents[:2])}")
     server.wait_for_page(NO_QUORUM)

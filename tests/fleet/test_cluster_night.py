@@ -96,7 +96,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterShop]:
         shop.kubectl("expose", "deployment/selector", "--port=80", "--target-port=8080")
         shop.kubectl("create", "secret", "generic", "keys", "--from-literal=other=1")
         try:
-            shop.watch("--may", "auto")
+            shop.watch("--mode", "auto")
             yield shop
         finally:
             shop.close()

@@ -28,7 +28,7 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ComposedOffice]
     ):
         office = ComposedOffice(tmp_path_factory.mktemp("office"), machine)
         try:
-            office.start("--may", "auto")
+            office.start("--mode", "auto")
             time.sleep(QUIET_S)
             yield office
         finally:

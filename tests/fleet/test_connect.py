@@ -53,7 +53,7 @@ def test_connect_discovers_monitors_and_fixes_services_and_leaks_no_password(
     look = ["--only", "supervisord", "--supervisord", str(fleet.socket)]
     with said.open("wb") as output:
         connect = subprocess.Popen(
-            command("connect", str(file), "--yes", "--may", "auto", *look),
+            command("connect", str(file), "--yes", "--mode", "auto", *look),
             env=environment(fleet.folder / "state"),
             stdin=subprocess.DEVNULL,
             stdout=output,
@@ -96,7 +96,7 @@ def test_connect_discovers_monitors_and_fixes_services_and_leaks_no_password(
 
 def test_repeating_auto_mode_keeps_a_policy_that_was_applied_since(fleet: ConnectedFleet) -> None:
     file, said, careful = (fleet.folder / it for it in ("mine.toml", "said", "careful.toml"))
-    words = ["connect", str(file), "--yes", "--may", "auto", "--only", "supervisord"]
+    words = ["connect", str(file), "--yes", "--mode", "auto", "--only", "supervisord"]
     words += ["--supervisord", str(fleet.socket)]
     with said.open("wb") as output:
         connect = subprocess.Popen(
@@ -115,7 +115,7 @@ def test_repeating_auto_mode_keeps_a_policy_that_was_applied_since(fleet: Connec
         again = _said(fleet, *words)
 
         assert f"active policy: {ordered}\nan operator applied this policy later" in again
-        policy = _said(fleet, "policy")
+        policy = _said(fleet, "policy", "show")
         assert ordered in policy
         assert "attempts 2" in policy
     finally:
@@ -159,7 +159,7 @@ def _approve(paths: DataPaths) -> None:
 def _is_ready(fleet: ConnectedFleet) -> bool:
     """Check whether all agents are reporting their observations."""
     told = subprocess.run(
-        command("policy"),
+        command("policy", "show"),
         env=environment(fleet.folder / "state"),
         capture_output=True,
         text=True,

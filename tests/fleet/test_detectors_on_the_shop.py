@@ -38,7 +38,7 @@ def shop() -> Generator[DataPaths]:
     root.chmod(0o755)
     paths = DataPaths(root / "run").make()
     shutil.copy(FLEET, paths.manifest)
-    command = [sys.executable, "-m", "chaos.fleet", "--run-dir", str(paths.root)]
+    command = [sys.executable, "-m", "chaos.fleet", "--data-dir", str(paths.root)]
     fleet = subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
     try:
         _wait(lambda: paths.endpoints.exists() or fleet.poll() is not None, UP_WITHIN_S)

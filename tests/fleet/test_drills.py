@@ -136,7 +136,7 @@ class Drills:
     def __init__(self, folder: Path) -> None:
         self.state = folder / "state"
         report = folder / "figures.json"
-        words = ("drill", *EXPERIMENTS, "--seed", "2", "--cap", "120", "--json", str(report))
+        words = ("lab", "drill", *EXPERIMENTS, "--seed", "2", "--cap", "120", "--json", str(report))
         began_s = time.monotonic()
         process = subprocess.Popen(
             command(*words), cwd=ROOT, env=environment(self.state), stdout=subprocess.PIPE
@@ -240,7 +240,7 @@ def checks(path: Path, keys: Path) -> list[str]:
 
 def main_verify(drills: Drills, *words: str) -> subprocess.CompletedProcess[str]:
     with patch.dict(os.environ, XDG_STATE_HOME=str(drills.state)):
-        return run_main("verify", *words)
+        return run_main("admin", "verify", *words)
 
 
 def test_every_ledger_verifies_and_so_does_its_canonical_export(drills: Drills) -> None:

@@ -50,7 +50,12 @@ def test_the_owner_enrols_and_revokes_the_key_of_the_engine(
     engines.folder.mkdir(mode=0o700, parents=True)
     key = Ed25519Signer.load_or_create(engines.key_file("ic-dev")).public_key
     deployment.kill("engine")
-    deployment.engine_words = ("--let-in", f"{host}:{STREAM}", "--operator", f"ana={key.hex()}")
+    deployment.engine_words = (
+        "--remote-listen",
+        f"{host}:{STREAM}",
+        "--operator",
+        f"ana={key.hex()}",
+    )
     deployment.start("engine")
 
     def certificate() -> str:
@@ -67,7 +72,7 @@ def test_the_owner_enrols_and_revokes_the_key_of_the_engine(
 
     def operator(*words: str) -> str:
         done = subprocess.run(
-            command("operator", *words, "--connect", "ic-dev"),
+            command("access", *words, "--connect", "ic-dev"),
             env=environment(tmp_path / "state") | {"XDG_CONFIG_HOME": str(tmp_path)},
             capture_output=True,
             text=True,
@@ -77,5 +82,5 @@ def test_the_owner_enrols_and_revokes_the_key_of_the_engine(
         return done.stdout
 
     assert "you are now the operator ana" in operator("enrol")
-    operator("dismiss", "operator")
+    operator("revoke", "operator")
     assert [it.split()[0] for it in operator("list").splitlines()[:-1]] == ["ana"]

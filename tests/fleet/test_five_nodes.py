@@ -137,25 +137,25 @@ def looks(host: Host) -> tuple[str, ...]:
 
 def test_a_service_on_a_third_node_is_fixed_whichever_node_is_lost(hosts: list[Host]) -> None:
     first, *others = hosts
-    first.does("connect", "fleet.toml", "--no-start", "--may", "auto", *looks(first))
+    first.does("connect", "fleet.toml", "--no-start", "--mode", "auto", *looks(first))
     settings = first.folder / "fleet.toml"
     # An untried fix would need approval.
     settings.write_text(re.sub("(?m)^earns_trust.*\n", "", settings.read_text()))
-    first.start("engine", *command("engine", "--config", "fleet.toml"))
+    first.start("engine", *command("serve", "engine", "--config", "fleet.toml"))
     first.wait_for("engine", "data directory ")
     first.start("story", *command("console", "--plain"))
     first.wait_for("story", "swarm         ready")
     for host in others:
         name = f"m{host.number}"
-        allowed = ("--may", "auto", "--bus")
-        first.start(name, *command("place", "add", name, "--listen", "10.77.0.1:8700", *allowed))
+        allowed = ("--mode", "auto", "--bus")
+        first.start(name, *command("node", "add", name, "--listen", "10.77.0.1:8700", *allowed))
         first.wait_for(name, "waiting for")
         (word,) = re.findall(r"join (\S+)", first.said(name))
         bus = ("--bus", f"{host.address}:8800") if host.number == 2 else ()
-        host.start("join", *command("join", word, *looks(host), *bus))
+        host.start("join", *command("node", "join", word, *looks(host), *bus))
         first.wait_for(name, "monitored from now on")
     assert "keep a quorum if" not in first.doctor()
-    spread = first.does("place", "spread", "--yes")
+    spread = first.does("node", "spread", "--yes")
     assert "plan: start a bus server on m3" in spread
     assert "starting the standby notifier on m2" in spread
     # An agent that has just moved takes a moment to become healthy.

@@ -14,7 +14,7 @@ __all__ = ["hosts", "pytestmark"]
 
 
 def nodes(engine: Host) -> dict[str, dict[str, Any]]:
-    return {it["name"]: it for it in json.loads(engine.does("place", "list", "--json"))}
+    return {it["name"]: it for it in json.loads(engine.does("node", "list", "--json"))}
 
 
 def wait_until_frozen(engine: Host, *names: str) -> None:
@@ -34,18 +34,20 @@ def knows_all_bus_servers(host: Host) -> bool:
 
 def join(engine: Host, host: Host) -> None:
     name = f"m{host.number}"
-    engine.start(name, *command("place", "add", name, "--listen", "10.77.0.1:8700", "--may", "ask"))
+    engine.start(name, *command("node", "add", name, "--listen", "10.77.0.1:8700", "--mode", "ask"))
     engine.wait_for(name, "waiting for")
     (token,) = re.findall(r"join (\S+)", engine.said(name))
-    host.start("join", *command("join", token, *looks(host), "--bus", f"{host.address}:8800"))
+    host.start(
+        "join", *command("node", "join", token, *looks(host), "--bus", f"{host.address}:8800")
+    )
     by_hand(lambda: nodes(engine).get(name, {}).get("services"), 120, f"services on {name}")
-    engine.does("place", "bus", name)
+    engine.does("node", "bus", name)
 
 
 def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: list[Host]) -> None:
     engine, second, third, *_ = hosts
     engine.does("connect", "fleet.toml", "--no-start", *looks(engine))
-    engine.start("engine", *command("engine", "--config", "fleet.toml"))
+    engine.start("engine", *command("serve", "engine", "--config", "fleet.toml"))
     engine.wait_for("engine", "data directory ")
     engine.start("story", *command("console", "--plain"))
     engine.wait_for("story", "swarm         ready", 120)
@@ -60,7 +62,7 @@ def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: lis
     engine.link("down")
     by_hand(lambda: "confirmed by: m2, m3\n" in second.does("freeze"), 90, "both nodes to confirm")
     assert "NOT confirmed by: engine" in second.said("does")
-    assert "not unfreeze" in second.does("thaw", codes=(1,))
+    assert "not unfreeze" in second.does("unfreeze", codes=(1,))
     engine.link("up")
     wait_until_frozen(engine, "engine", "m2", "m3")
     engine.wait_for("story", "frozen from node m2")
@@ -68,10 +70,10 @@ def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: lis
     # The third host misses the unfreeze and the next epoch.
     third.link("down")
     # The second host is unconfirmed too if it was connected to the third host's bus server.
-    assert re.search("NOT confirmed by: .*m3", engine.does("thaw"))
+    assert re.search("NOT confirmed by: .*m3", engine.does("unfreeze"))
     by_hand(lambda: not nodes(engine)["m3"]["reachable"], 60, "m3 to be unreachable")
     assert "m3 is still frozen" in engine.doctor()
-    engine.does("place", "move", "ledger", "m2")
+    engine.does("node", "move", "ledger", "m2")
     third.link("up")
     wait_until_frozen(engine)
     by_hand(lambda: nodes(engine)["engine"]["duplicates"] == ["ledger"], 60, "the second copy")

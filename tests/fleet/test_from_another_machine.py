@@ -56,16 +56,16 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OwnFleet]:
 async def test_an_invited_operator_approves_with_their_own_key_until_it_is_revoked(
     fleet: OwnFleet, tmp_path: Path
 ) -> None:
-    here = ("--run-dir", str(fleet.paths.root))
+    here = ("--data-dir", str(fleet.paths.root))
     owner, ana = Machine(tmp_path / "owner"), Machine(tmp_path / "ana")
     fleet.wait_for("swarm         ready", 40)
-    assert "access invite ana --listen " in owner.does("operator", "invite", "ana", *here, code=1)
+    assert "access invite ana --listen " in owner.does("access", "invite", "ana", *here, code=1)
     at = f"127.0.0.2:{free_ports(1)}"
-    invited = owner.does("operator", "invite", "ana", "--duty", "govern", "--listen", at, *here)
+    invited = owner.does("access", "invite", "ana", "--role", "admin", "--listen", at, *here)
     (word,) = re.findall(r"access accept (\S+)", invited)
 
-    ana.does("operator", "accept", word)
-    assert "you are already registered as the operator ana" in ana.does("operator", "accept", word)
+    ana.does("access", "accept", word)
+    assert "you are already registered as the operator ana" in ana.does("access", "accept", word)
     assert ana.engines.key_file("tickets").stat().st_mode & 0o777 == 0o600
     afar = find_remote_engine("tickets", engines=ana.engines)
     assert afar is not None
@@ -82,12 +82,12 @@ async def test_an_invited_operator_approves_with_their_own_key_until_it_is_revok
         assert "stock" in ana.does("ask", "what happened to stock?")
         assert "tickets/stock#1" in ana.does("incident", "list", "--connect", "tickets")
         assert ana.does("freeze").startswith("frozen")
-        assert "unfrozen" in ana.does("thaw")
-        assert "in effect from epoch" in ana.does("trust", "stock", "observe")
+        assert "unfrozen" in ana.does("unfreeze")
+        assert "in effect from epoch" in ana.does("policy", "trust", "stock", "observe")
 
-        await asyncio.to_thread(owner.does, "operator", "dismiss", "ana", *here)
+        await asyncio.to_thread(owner.does, "access", "revoke", "ana", *here)
         await until(lambda: "key" in console.store.reason, 10)
-    assert "your key is unknown or was revoked" in ana.does("thaw", code=1)
+    assert "your key is unknown or was revoked" in ana.does("unfreeze", code=1)
     root = fleet.paths.root
     files = [str(it.relative_to(root)) for it in root.rglob("*") if it.is_file()]
     assert [it for it in files if kind_of(it) is None] == []

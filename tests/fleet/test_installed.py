@@ -118,7 +118,7 @@ def test_a_viewer_installs_from_the_repository_with_one_line(tmp_path: Path) -> 
 
     said_by(SCRIPTS / uv, *words, "--python", sys.executable, **places)
 
-    assert "INVITATION" in said_by(tmp_path / "incident-commander", "operator", "accept", "--help")
+    assert "INVITATION" in said_by(tmp_path / "incident-commander", "access", "accept", "--help")
 
 
 def test_the_line_with_helm_names_values_that_the_chart_takes() -> None:

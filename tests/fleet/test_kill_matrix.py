@@ -1,6 +1,6 @@
 """Kill a random process in each phase: nothing stays broken and no action runs twice.
 
-The full matrix takes half an hour: `main.py drill --kill-matrix`.
+The full matrix takes half an hour: `main.py lab drill --kill-matrix`.
 """
 
 import os

@@ -43,7 +43,7 @@ def answers(path: Path) -> bool:
 
 async def ask(folder: Path, *words: str) -> str:
     process = await asyncio.create_subprocess_exec(
-        *command("ask", "--run-dir", str(folder / "run"), *words),
+        *command("ask", "--data-dir", str(folder / "run"), *words),
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         env=environment(folder),
@@ -57,7 +57,7 @@ async def test_the_llm_worker_writes_text_and_can_do_nothing_else(tmp_path: Path
     paths, settings = DataPaths(tmp_path / "run"), tmp_path / "tickets.toml"
     async with open_model_server() as server:
         settings.write_text(SETTINGS.format(url=server.url))
-        words = command("engine", "--config", str(settings), "--run-dir", str(paths.root))
+        words = command("serve", "engine", "--config", str(settings), "--data-dir", str(paths.root))
         with (tmp_path / "engine.said").open("wb") as said:
             engine = await asyncio.create_subprocess_exec(
                 *words,
@@ -72,9 +72,7 @@ async def test_the_llm_worker_writes_text_and_can_do_nothing_else(tmp_path: Path
             first = read_states(paths.processes)["scribe"].pid
             os.kill(first, signal.SIGKILL)
             # The worker has had no request yet.
-            assert "no health data for orders" in await ask(
-                tmp_path, "--no-model", "is orders well?"
-            )
+            assert "no health data for orders" in await ask(tmp_path, "--no-llm", "is orders well?")
             await until(lambda: read_states(paths.processes)["scribe"].pid not in (0, first), 30)
             await until(lambda: answers(paths.scribe_socket), 60)
 

@@ -111,14 +111,14 @@ def test_a_service_killed_on_another_node_is_restarted_there(
     fleet: OwnFleet, elsewhere: Elsewhere
 ) -> None:
     fleet.wait_for("swarm         ready", 60)
-    here = ("--run-dir", str(fleet.paths.root))
+    here = ("--data-dir", str(fleet.paths.root))
     at = f"127.0.0.2:{free_ports(4)}"
-    fleet._run("add", *command("place", "add", "db1", "--listen", at, "--may", "auto", *here))
+    fleet._run("add", *command("node", "add", "db1", "--listen", at, "--mode", "auto", *here))
     by_hand(lambda: "waiting for db1" in fleet.said("add"), 30, fleet.said("add"))
     (word,) = re.findall(r"join (\S+)", fleet.said("add"))
 
     looks = ("--yes", "--only", "supervisord", "--supervisord", f"{elsewhere.folder}/s.sock")
-    elsewhere.start(*command("join", word, *looks))
+    elsewhere.start(*command("node", "join", word, *looks))
     by_hand(
         lambda: "ledger: monitored from now on" in fleet.said("add"),
         60,
@@ -137,23 +137,25 @@ def test_two_nodes_join_at_once_with_one_token(
     fleet: OwnFleet, elsewhere: Elsewhere, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     def run(*words: str) -> str:
-        line = command(*words, "--run-dir", str(fleet.paths.root))
+        line = command(*words, "--data-dir", str(fleet.paths.root))
         return subprocess.run(line, capture_output=True, text=True, check=True).stdout
 
     fleet.wait_for("swarm         ready", 120)
     at = f"127.0.0.2:{free_ports(4)}"
-    token = run("place", "token", "create", "--listen", at, "--mode", "auto", "--quiet")
+    token = run("node", "token", "create", "--listen", at, "--mode", "auto", "--quiet")
     second = Elsewhere(tmp_path_factory.mktemp("second"))
     try:
         for node, name in ((elsewhere, ()), (second, ("--name", "web2"))):
             (node.folder / "token").write_text(token)
             looks = ("--only", "supervisord", "--supervisord", f"{node.folder}/s.sock")
-            node.start(*command("join", "--token-file", f"{node.folder}/token", *name, *looks))
+            node.start(
+                *command("node", "join", "--token-file", f"{node.folder}/token", *name, *looks)
+            )
         for node in (elsewhere, second):
             said = node.folder / "said"
             by_hand(lambda said=said: "running as node" in said.read_text(), 120, str(said))
-        assert "web2" in run("place", "token", "list")
-        assert "ledger-" in run("place", "list")
+        assert "web2" in run("node", "token", "list")
+        assert "ledger-" in run("node", "list")
 
         before = second.pid()
         os.kill(before, signal.SIGKILL)

@@ -70,7 +70,7 @@ async def an_engine(folder: Path, service: Service, office: Office) -> AsyncGene
     settings, paths = folder / "tickets.toml", DataPaths(folder / "run")
     told = office.settings('slack = "#incidents"', 'page = "pagerduty"')
     settings.write_text(SETTINGS.format(program=service.program) + told)
-    words = command("engine", "--config", str(settings), "--run-dir", str(paths.root))
+    words = command("serve", "engine", "--config", str(settings), "--data-dir", str(paths.root))
     with (folder / "engine.said").open("wb") as said:
         engine = await asyncio.create_subprocess_exec(
             *words, stdin=subprocess.PIPE, stdout=said, stderr=said, env=environment(folder)
@@ -109,9 +109,9 @@ async def test_a_failure_is_paged_acknowledged_and_resolved(tmp_path: Path) -> N
         await until(lambda: office.slack.sockets, 60)
         await until(lambda: paths.stream_address.exists(), 60)
         await asyncio.sleep(HABIT_S)
-        code, said = await ask(tmp_path, "tell", "--appoint", "--run-dir", run)
+        code, said = await ask(tmp_path, "notify", "authorize", "--data-dir", run)
         assert code == 0, said
-        code, said = await ask(tmp_path, "teller", "--run-dir", run)
+        code, said = await ask(tmp_path, "serve", "notifier", "--data-dir", run)
         assert (code, "is running. Stop it first" in said) == (1, True), said
 
         service.stop()

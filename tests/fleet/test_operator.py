@@ -49,7 +49,7 @@ class Run:
         self.shop = RunningShop(self.paths.root)
         with (self.paths.engine / "engine.err").open("ab") as output:
             self.engine = subprocess.Popen(
-                command("engine", "--run-dir", str(self.paths.root)),
+                command("serve", "engine", "--data-dir", str(self.paths.root)),
                 cwd=ROOT, env=environment(state), stdin=subprocess.PIPE,
                 stdout=output, stderr=output, start_new_session=True,
             )  # fmt: skip
@@ -57,7 +57,7 @@ class Run:
 
     def freeze(self, word: str) -> tuple[int, str]:
         done = subprocess.run(
-            command(word, "--run-dir", str(self.paths.root)), cwd=ROOT, check=False,
+            command(word, "--data-dir", str(self.paths.root)), cwd=ROOT, check=False,
             env=environment(self.state), capture_output=True, text=True, timeout=60,
         )  # fmt: skip
         warning = " but unheard" if "may not have received" in done.stderr else ""
@@ -202,7 +202,7 @@ async def test_a_freeze_without_the_bus_blocks_decided_actions_until_unfrozen(
         assert seen.said("acted") == []
 
         # A blocked event loop would lose the stream, and with it the state that is awaited.
-        assert await asyncio.to_thread(run.freeze, "thaw") == (0, "unfrozen")
+        assert await asyncio.to_thread(run.freeze, "unfreeze") == (0, "unfrozen")
         await seen.until_status(2, "recovered")
         assert run.shop.status("payments").alive
         assert len(seen.said("acted")) == 1
@@ -218,7 +218,7 @@ async def test_a_freeze_also_reaches_the_state_machine_and_the_ui_clients(run: R
         assert run.freeze("freeze") == (0, "frozen")
         await until(lambda: is_frozen(seen))
 
-        assert run.freeze("thaw") == (0, "unfrozen")
+        assert run.freeze("unfreeze") == (0, "unfrozen")
         await until(lambda: not is_frozen(seen))
 
 

@@ -149,7 +149,9 @@ async def open_site(folder: Path) -> AsyncGenerator[Site]:
         )
         settings.write_text(SETTINGS.format(folder=folder) + notify)
         supervisord = (sys.executable, "-m", "supervisor.supervisord", "-n", "-c", str(programs))
-        engine = command("engine", "--config", str(settings), "--run-dir", str(site.paths.root))
+        engine = command(
+            "serve", "engine", "--config", str(settings), "--data-dir", str(site.paths.root)
+        )
         async with site.process(*supervisord, log="supervisor"):
             await until(site.is_serving, 60)
             async with site.process(*engine, log="engine"):

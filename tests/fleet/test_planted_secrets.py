@@ -129,7 +129,9 @@ async def test_no_output_of_an_incident_has_a_planted_secret(tmp_path: Path) -> 
         notify = office.settings("webhook = true", f'listen = "127.0.0.1:{site.port + 1}"')
         settings.write_text((SETTINGS + SOURCES).format(url=url, **values) + notify)
         supervisord = (sys.executable, "-m", "supervisor.supervisord", "-n", "-c", str(programs))
-        engine = command("engine", "--config", str(settings), "--run-dir", str(site.paths.root))
+        engine = command(
+            "serve", "engine", "--config", str(settings), "--data-dir", str(site.paths.root)
+        )
         async with site.process(*supervisord, log="supervisor"):
             await until(site.is_serving, 60)
             async with site.process(*engine, log="engine"):

@@ -26,7 +26,7 @@ PASSED = "post-office/passed"
 def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PostOffice]:
     office = PostOffice(tmp_path_factory.mktemp("office"))
     try:
-        office.start("--may", "auto")
+        office.start("--mode", "auto")
         time.sleep(QUIET_S)
         yield office
     finally:

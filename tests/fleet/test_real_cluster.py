@@ -227,7 +227,7 @@ def test_manual_changes_open_no_incident_and_a_bad_release_is_rolled_back(
     shop = ClusterShop(cluster, tmp_path)
     shop.open()
     try:
-        shop.watch("--may", "auto")
+        shop.watch("--mode", "auto")
         after = len(shop.said())
         shop.kubectl("rollout", "restart", "deployment/api")
         shop.kubectl("delete", "pods", "--selector=app=front", "--wait=false")

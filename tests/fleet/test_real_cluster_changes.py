@@ -54,14 +54,14 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ClusterShop
         team.upgrade()
         shop.wait_for_rollout("deployment/web")
         try:
-            shop.watch("--may", "ask")
+            shop.watch("--mode", "ask")
             yield shop, team
         finally:
             shop.close()
 
 
 def run(shop: ClusterShop, *words: str) -> str:
-    argv = command(*words, "--run-dir", str(shop.run_folder))
+    argv = command(*words, "--data-dir", str(shop.run_folder))
     return subprocess.run(argv, env=os.environ, capture_output=True, text=True, check=True).stdout
 
 

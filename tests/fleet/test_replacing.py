@@ -26,10 +26,10 @@ def test_a_drill_with_a_byzantine_agent_ends_with_a_new_key_and_a_full_budget(
     kind: str, traitor: str, convicted: list[str], tmp_path: Path
 ) -> None:
     report = tmp_path / "report.json"
-    words = ("kill-payments", "--against-swarm", f"byzantine:{kind}", "--json", str(report))
+    words = ("kill-payments", "--agent-fault", f"byzantine:{kind}", "--json", str(report))
 
     done = subprocess.run(
-        command("drill", *words), cwd=ROOT, env=environment(tmp_path), check=False,
+        command("lab", "drill", *words), cwd=ROOT, env=environment(tmp_path), check=False,
         capture_output=True, text=True, timeout=500,
     )  # fmt: skip
 
@@ -42,7 +42,7 @@ def test_a_drill_with_a_byzantine_agent_ends_with_a_new_key_and_a_full_budget(
     assert run["fault_budget"] == 1
     assert run["certificate_verified"]
     said = subprocess.run(
-        command("verify", run["ledger"]), cwd=ROOT, env=environment(tmp_path), check=True,
+        command("admin", "verify", run["ledger"]), cwd=ROOT, env=environment(tmp_path), check=True,
         capture_output=True, text=True, timeout=60,
     ).stdout  # fmt: skip
     assert f"new key for {traitor}" in said

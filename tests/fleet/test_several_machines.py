@@ -33,7 +33,7 @@ def machines() -> Iterator[Machines]:
 
 def freeze(machines: Machines, word: str) -> subprocess.CompletedProcess[str]:
     """Run an operator's command without an engine."""
-    at = ("--run-dir", str(machines.shared), "--actuator", f"{machines.host('actuator')}:{DOOR}")
+    at = ("--data-dir", str(machines.shared), "--actuator", f"{machines.host('actuator')}:{DOOR}")
     key = str(machines.paths("engine").operator_key)
     return subprocess.run(
         command(word, *at, "--key", key), cwd=ROOT, capture_output=True, text=True, check=False
@@ -75,7 +75,7 @@ async def test_an_agent_that_lost_its_directory_cannot_rejoin_with_a_new_key(
 async def test_an_actuator_obeys_a_freeze_without_an_engine_and_after_it_was_killed(
     machines: Machines,
 ) -> None:
-    machines.wait(lambda: freeze(machines, "thaw").returncode == 0, 30, "the actuator answers")
+    machines.wait(lambda: freeze(machines, "unfreeze").returncode == 0, 30, "the actuator answers")
     machines.kill("engine")
     machines.kill("actuator")
     away = freeze(machines, "freeze")
@@ -84,7 +84,7 @@ async def test_an_actuator_obeys_a_freeze_without_an_engine_and_after_it_was_kil
     assert away.returncode == 1
     assert "does not respond. Check that it is running" in away.stderr
     machines.wait(lambda: freeze(machines, "freeze").returncode == 0, 30, "it obeys")
-    assert freeze(machines, "thaw").stdout.startswith("unfrozen")
+    assert freeze(machines, "unfreeze").stdout.startswith("unfrozen")
     machines.start("engine")
     await machines.decide()
 

@@ -433,7 +433,7 @@ def test_a_shop_that_cannot_start_says_why_in_one_line(manifest: bytes | None, s
             (Path(folder) / "fleet.toml").write_bytes(manifest)
 
         ended = subprocess.run(
-            [sys.executable, "-m", "chaos.fleet", "--run-dir", folder],
+            [sys.executable, "-m", "chaos.fleet", "--data-dir", folder],
             cwd=ROOT,
             input=b"",
             capture_output=True,

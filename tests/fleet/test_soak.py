@@ -1,4 +1,4 @@
-"""The soak test (``main.py day``) on an ordinary fleet that ``main.py connect`` discovered.
+"""The soak test (``main.py lab soak``) on an ordinary fleet that ``main.py connect`` discovered.
 
 ``make test-full`` runs one harmless scenario and one fault for each detection method, all on one
 fleet. ``make bench-night`` runs the whole soak test.
@@ -46,7 +46,7 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PostOffice]:
     written = (office.folder / "day.toml").read_text()
     (office.folder / "short.toml").write_text(f"after_s = {AFTER_S}\n{written}")
     try:
-        office.start("--may", "auto")
+        office.start("--mode", "auto")
         yield office
     finally:
         office.stop()
@@ -61,7 +61,7 @@ def day(
     output = office.folder / "day.said"
     with output.open("wb") as said:
         process = subprocess.Popen(
-            command("day", file, "--yes", "--run-dir", str(office.run_folder), *words),
+            command("lab", "soak", file, "--yes", "--data-dir", str(office.run_folder), *words),
             cwd=office.folder,
             env=environment(office.folder / "state") | {"PATH": path},
             stdin=subprocess.DEVNULL,

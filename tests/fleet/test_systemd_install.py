@@ -72,7 +72,7 @@ def host() -> Iterator[Installation]:
 
 def assert_isolated(host: Installation, data: str, count: int) -> None:
     """Check that each agent, web server and node's bus server can use only its own files."""
-    found = host.processes(f"agent --run-dir {data}") | host.processes(f"web_process {data}")
+    found = host.processes(f"agent --data-dir {data}") | host.processes(f"web_process {data}")
     found |= host.processes(f"--config {data}/isolated-processes")
     assert len(set(found.values()) - {"root", "incident-commander"}) == len(found) == count
     for pid, user in found.items():

@@ -93,19 +93,19 @@ def test_monitoring_outlives_its_terminal_as_the_only_engine_and_shows_how_to_st
         assert alive(engine)
 
         terminal.close()
-        code, said = run(tmp_path, "engine", "--config", str(file))
+        code, said = run(tmp_path, "serve", "engine", "--config", str(file))
 
         assert code == 1
         assert f"an engine (pid {engine}) already uses this data directory" in said
         assert said.rstrip().endswith(f"or stop it first: kill {engine}")
-        _, left = run(tmp_path, "disconnect", str(file))
+        _, left = run(tmp_path, "admin", "uninstall", str(file))
         assert "rm -r" not in left
         assert f"kill {engine}" in left
         assert alive(engine)
 
         os.kill(engine, signal.SIGTERM)
         assert terminal.process.wait(60) == 0
-        _, left = run(tmp_path, "disconnect", str(file))
+        _, left = run(tmp_path, "admin", "uninstall", str(file))
         assert f"rm -r {file} {paths.root}" in left
     finally:
         terminal.process.terminate()

@@ -1,4 +1,4 @@
-"""``main.py up`` leaves nothing behind, however it ends. ``test_installed`` checks its output."""
+"""``main.py demo`` leaves nothing behind, however it ends. ``test_installed`` checks its output."""
 
 import asyncio
 import os
@@ -173,7 +173,7 @@ async def test_any_process_killed_while_idle_restarts_and_the_ledgers_agree(
     bus = await run.listen()
     try:
         await until(lambda: run.all_ready_since(0), 90, run.state)
-        run_dir = ("--run-dir", str(calm.paths.root))
+        run_dir = ("--data-dir", str(calm.paths.root))
         said = await said_by("policy", "set", str(careful), *run_dir)
         assert re.search(
             r"active from epoch 1, ledger entry \d+: limits.attempts 2 \(was 4\)", said
@@ -190,9 +190,9 @@ async def test_any_process_killed_while_idle_restarts_and_the_ledgers_agree(
             took[name] = await kill_and_wait(run, calm, name)
 
         await until(lambda: len({len(own) for own in heads(calm.paths)}) == 1, 60)
-        assert "limits      attempts 2" in await said_by("policy", *run_dir)
+        assert "limits      attempts 2" in await said_by("policy", "show", *run_dir)
         trust = ("--trust", str(calm.paths.genesis), "--unsealed")
-        found = await said_by("verify", *trust, str(calm.paths.engine_ledger))
+        found = await said_by("admin", "verify", *trust, str(calm.paths.engine_ledger))
         assert "signed by a quorum of epoch 0: policy limits.attempts 2 (was 4)" in found
     finally:
         await bus.close()

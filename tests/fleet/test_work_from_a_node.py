@@ -54,7 +54,7 @@ def join(engine: Host, host: Host) -> None:
 def test_a_node_works_with_its_own_key_and_answers_the_engine(hosts: list[Host]) -> None:
     engine, second, third, *_ = hosts
     engine.does("connect", "fleet.toml", "--no-start", *looks(engine))
-    engine.start("engine", *command("engine", "--config", "fleet.toml"))
+    engine.start("engine", *command("serve", "engine", "--config", "fleet.toml"))
     engine.wait_for("engine", "data directory ")
     engine.start("story", *command("console", "--plain"))
     engine.wait_for("story", "swarm         ready", 120)

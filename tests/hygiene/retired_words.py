@@ -18,7 +18,7 @@ import main
 
 ROOT = Path(__file__).resolve().parents[2]
 SOURCE = ("engine/", "controlroom/", "chaos/", "infra/", "lab/", "main.py", "incident_commander.py")
-EXEMPT = ("engine/_compat/", "lab/fleets/", "assets/incidents/", "tests/")
+EXEMPT = ("engine/migrations/", "lab/fleets/", "assets/incidents/", "tests/")
 """Old names, other programs' files, recorded incidents and test data."""
 READ_BY_PEOPLE = (
     *(".css", ".html", ".js", ".md", ".qml", ".tcss", ".toml", ".tpl", ".yaml", ".yml"),
@@ -26,7 +26,7 @@ READ_BY_PEOPLE = (
 )
 """The endings of the paths of other files whose text or comments people read."""
 FROZEN = {
-    "charts/incident-commander/templates/_settings.tpl": ("}}doors{{",),
+    "charts/incident-commander/templates/_settings.tpl": ('"doors" }}doors{{',),
     "engine/assistant/ask/concepts.py": ("thaw thawed", "mend mended"),
     "engine/backtest/settings_text.py": ('name = "hindsight"',),
     "engine/incidents/views/timelines.py": ("council: {} more",),
@@ -75,7 +75,7 @@ def in_message(text: str, frozen: Iterable[str] = ()) -> list[str]:
 
 
 def _is_argument(word: str) -> bool:
-    return word.startswith("--") or word in main.first_words()
+    return word.startswith("--") or any(it.name.split()[0] == word for it in main.COMMANDS)
 
 
 def in_name(name: str) -> list[str]:

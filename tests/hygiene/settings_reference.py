@@ -11,12 +11,12 @@ from pathlib import Path
 import msgspec
 from msgspec import inspect as types
 
-from engine._compat.settings import FileKind, Key, standard_names
 from engine.config.loader import EngineSettings
 from engine.config.services import DEFAULT_SLO, FLEET_KEYS, toml
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Rules
 from engine.core.types import RuntimeParameterKind
+from engine.migrations.settings import FileKind, Key, standard_names
 from engine.platforms.custom_parameters import CONFIGURABLE_PARAMETERS
 
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "settings.md"

@@ -46,11 +46,7 @@ def test_each_file_keeps_the_rule_or_is_a_listed_exception(rule):
     root, allowed = REPOSITORY / "engine", exceptions(rule)
     sources = {str(it.relative_to(root)): it.read_text() for it in root.rglob("*.py")}
 
-    found = [
-        it
-        for it, text in sources.items()
-        if not it.startswith("_compat/") and RULES[rule](it, text)
-    ]
+    found = [it for it, text in sources.items() if RULES[rule](it, text)]
 
     assert [it for it in found if not any(fnmatchcase(it, row) for row in allowed)] == []
     assert [row for row in allowed if not any(fnmatchcase(it, row) for it in found)] == []

@@ -13,7 +13,6 @@ import msgspec
 import pytest
 
 import main
-from engine._compat.command_aliases import renamed_values
 from engine.config.loader import read_settings
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.policy import Rules, read_rules, write_rules
@@ -33,7 +32,7 @@ DOCUMENTS = [
 FENCED = re.compile(r"^```(\w*)[^\n]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 SPAN = r"`[^`]+`"
 ROW = re.compile(rf"{SPAN}(?: · {SPAN})*")
-"""A row such as ``main.py freeze`` · ``thaw``, where later commands omit the program name."""
+"""A row such as ``main.py freeze`` · ``unfreeze``, where later commands omit the program name."""
 PROGRAM = re.compile(
     r"(?:^|(?<=[\s/])(?<!--tag )(?<!charts/))(?:main\.py|incident-commander)(?=\s|$)"
 )
@@ -150,7 +149,7 @@ def _below(parser: argparse.ArgumentParser) -> Mapping[str, argparse.ArgumentPar
 def objections(words: list[str]) -> Iterator[str]:
     """Yield the parts of a documented command that the parser does not know."""
     if words[0].startswith("-"):
-        parser = main.make_parser(None)
+        parser = main.make_parser()
         yield from _unknown(parser, words)
         return
     for name in words[0].split("|"):
@@ -207,8 +206,7 @@ def _refused(parser: argparse.ArgumentParser, action: argparse.Action, word: str
     """Yield the alternatives in ``word`` that are not among the choices of ``action``, if any."""
     for value in word.split("|") if action.choices is not None else ():
         # ``byzantine:KIND`` is a placeholder too.
-        current = renamed_values(action.dest).get(value, value)
-        known = current in (action.choices or ()) or re.search(r"[A-Z…]", value)
+        known = value in (action.choices or ()) or re.search(r"[A-Z…]", value)
         if not known:
             name = " ".join([parser.prog, *action.option_strings[:1]])
             yield f"{name} does not take {value!r}"
@@ -291,13 +289,13 @@ def _found(text: str) -> list[str]:
 @pytest.mark.parametrize(
     "text",
     [
-        "`main.py up [--drill NAME] [--window]` and `incident-commander up --plain`",
-        "| `main.py drill EXPERIMENT… \\| --all [--policy swarm\\|off] [--seed N]` | real |",
-        "| `main.py drill --list` · `--kill-matrix` | two |\n| `main.py freeze` · `thaw` | two |",
-        "```\nmain.py token issue wall      viewer, for 12 hours\nmain.py token list  # all\n```",
-        "```sh\n.venv/bin/python main.py bench stream \\\n  --json FILE\n```",
+        "`main.py demo [--drill NAME] [--window]` and `incident-commander demo --plain`",
+        "| `main.py lab drill EXPERIMENT… \\| --all [--policy swarm\\|off] [--seed N]` | real |",
+        "| `main.py lab drill --list` · `--kill-matrix` | two |\n| `main.py freeze` · `unfreeze` | two |",
+        "```\nmain.py access token issue wall      viewer, for 12 hours\nmain.py access token list  # all\n```",
+        "```sh\n.venv/bin/python main.py lab bench stream \\\n  --json FILE\n```",
         "`incident-commander node add|remove db1 --data-dir DIR`, `incident-commander lab --help`",
-        "`main.py bench loop|stream`, `main.py …`, `main.py --version`, `main.py up </dev/null`",
+        "`main.py lab bench loop|stream`, `main.py …`, `main.py --version`, `main.py demo </dev/null`",
     ],
 )
 def test_valid_commands_are_recognised_in_every_notation(text: str) -> None:
@@ -311,15 +309,15 @@ def test_valid_commands_are_recognised_in_every_notation(text: str) -> None:
         ("`incident-commander admin fly`", "main.py admin has no 'fly'"),
         ("`incident-commander access revoke ana --no`", "main.py access revoke has no option --no"),
         ("`main.py fly`", "there is no command fly"),
-        ("see `main.py up\n--no-such-thing`", "main.py up has no option --no-such-thing"),
+        ("see `main.py demo\n--no-such-thing`", "main.py demo has no option --no-such-thing"),
         ("`main.py freeze` · `defrost`", "there is no command defrost"),
-        ("`main.py drill --list` · `--no`", "main.py drill has no option --no"),
-        ("```\nmain.py token forget alice\n```", "main.py token has no 'forget'"),
-        ("`main.py token issue a --no`", "main.py token issue has no option --no"),
-        ("`main.py bench loop\\|sleep`", "main.py bench does not take 'sleep'"),
+        ("`main.py lab drill --list` · `--no`", "main.py lab drill has no option --no"),
+        ("```\nmain.py access token forget alice\n```", "main.py access token has no 'forget'"),
+        ("`main.py access token issue a --no`", "main.py access token issue has no option --no"),
+        ("`main.py lab bench loop\\|sleep`", "main.py lab bench does not take 'sleep'"),
         (
-            "`main.py drill --all --policy swarm\\|luck`",
-            "main.py drill --policy does not take 'luck'",
+            "`main.py lab drill --all --policy swarm\\|luck`",
+            "main.py lab drill --policy does not take 'luck'",
         ),
         ("`main.py doctor now`", "main.py doctor takes no 'now'"),
         ("`main.py deploy screens dev --do defrost`", "there is no command defrost"),

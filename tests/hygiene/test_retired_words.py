@@ -20,7 +20,7 @@ def test_top_level_names_and_docstrings_are_checked():
     ("text", "words"),
     [
         ("the swarm waits for your word", ["for your word"]),
-        ("run `main.py thaw` again", ["main.py thaw", "thaw"]),
+        ("run `main.py freeze` anew", ["main.py freeze", "anew"]),
         ("main.py --traceback shows more", ["main.py --traceback"]),
         ("thawed", []),
         ("see teller/teller.err and the column mended_by", []),

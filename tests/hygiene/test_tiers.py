@@ -39,7 +39,6 @@ def test_a_quick_test_imports_every_package():
         f"{top}.{it.parent.name}"
         for top in ("engine", "controlroom", "chaos", "infra", "lab")
         for it in ROOT.glob(f"{top}/*/__init__.py")
-        if it.parent.name != "_compat"  # test_former_names.py loads it through the import hook.
     }
 
     assert packages - imported == set()

@@ -72,7 +72,7 @@ def test_the_image_has_the_runtime_files_and_its_user_cannot_change_them(
 def test_the_demo_runs_without_a_network_on_a_read_only_root(
     machine: DockerMachine,
 ) -> None:
-    name = machine.run("docker", "run", "--detach", "--network=none", "--read-only", IMAGE, "up")
+    name = machine.run("docker", "run", "--detach", "--network=none", "--read-only", IMAGE, "demo")
     try:
         last_line = "incident-commander admin verify"
         wait_until(lambda: last_line in machine.run("docker", "logs", name), 3 * STORY_S)
@@ -91,9 +91,10 @@ def test_the_image_for_aws_runs_the_swarm_with_the_limits_of_its_task(machine, t
         *("--env=AWS_EC2_METADATA_DISABLED=true", "--env=AWS_ENDPOINT_URL=http://127.0.0.1:9"),
         *(
             AWS_IMAGE,
+            "serve",
             "engine",
             "--single-task",
-            "--run-dir=/own/data",
+            "--data-dir=/own/data",
             f"--config=/app/{IMAGE_USER_SETTINGS}/swarm.toml",
         ),
     )
@@ -125,7 +126,7 @@ def beside(machine: DockerMachine, tmp_path: Path) -> Iterator[tuple[str, ...]]:
 def test_connect_excludes_its_own_container_and_installs_with_host_paths(
     machine: DockerMachine, beside: tuple[str, ...], tmp_path: Path
 ) -> None:
-    machine.run(*beside, IMAGE, "connect", "shop.toml", "--yes", "--keep", "--only=docker")
+    machine.run(*beside, IMAGE, "connect", "shop.toml", "--yes", "--install", "--only=docker")
     try:
         found = tomllib.loads((tmp_path / "shop.toml").read_text())
         assert [it["name"] for it in found["service"]] == ["orders"]
@@ -134,14 +135,14 @@ def test_connect_excludes_its_own_container_and_installs_with_host_paths(
         assert kept["services"]["prepare"]["volumes"][1]["source"] == f"{tmp_path}/shop.toml"
         _watches(machine, "incident-commander")
     finally:
-        machine.run(*beside, IMAGE, "disconnect", "shop.toml")
+        machine.run(*beside, IMAGE, "admin", "uninstall", "shop.toml")
     assert "incident-commander" not in machine.run("docker", "ps", "--format={{.Names}}")
 
 
 def test_installing_requires_a_settings_file_that_outlives_the_container(
     machine: DockerMachine, beside: tuple[str, ...]
 ) -> None:
-    lost = (*beside, IMAGE, "connect", "/tmp/shop.toml", "--yes", "--keep", "--only=docker")
+    lost = (*beside, IMAGE, "connect", "/tmp/shop.toml", "--yes", "--install", "--only=docker")
     done = subprocess.run(lost, capture_output=True, text=True, check=False)
 
     assert done.returncode == 2

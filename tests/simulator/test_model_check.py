@@ -87,7 +87,7 @@ def test_vote_order_and_time_do_not_change_the_state_digest() -> None:
 
 
 def test_the_command_reports_what_it_did_not_explore(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main.main(["simulate", "--model-check", "--states", "3"]) == 0
+    assert main.main(["lab", "simulate", "--model-check", "--states", "3"]) == 0
 
     printed = capsys.readouterr().out
     assert "1 Byzantine, 1 log position, 2 submissions, views: 2" in printed
@@ -110,4 +110,4 @@ def test_the_command_reports_what_it_did_not_explore(capsys: pytest.CaptureFixtu
     ],
 )
 def test_options_that_do_not_fit_are_refused(words: tuple[str, ...]) -> None:
-    assert main.main(["simulate", *words]) == 2
+    assert main.main(["lab", "simulate", *words]) == 2

@@ -140,7 +140,7 @@ def test_coverage_below_its_floor_is_reported() -> None:
 def test_the_command_prints_seeds_violations_and_coverage(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    assert main.main(["simulate", "--seeds", "0..12"]) in (0, 1)
+    assert main.main(["lab", "simulate", "--seeds", "0..12"]) in (0, 1)
 
     printed = capsys.readouterr().out
     assert "12 seeds, 0 violations" in printed
@@ -151,7 +151,16 @@ def test_a_trace_is_saved_for_the_ui_and_never_overwritten(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "seed.trace"
-    command = ["simulate", "--seeds", f"{SEED}..{SEED + 1}", "--agents", "5", "--trace", str(file)]
+    command = [
+        "lab",
+        "simulate",
+        "--seeds",
+        f"{SEED}..{SEED + 1}",
+        "--agents",
+        "5",
+        "--trace",
+        str(file),
+    ]
 
     assert main.main(command) == 0
     assert "no violation" in capsys.readouterr().out
@@ -177,7 +186,7 @@ def test_a_trace_is_saved_for_the_ui_and_never_overwritten(
 )
 def test_invalid_arguments_are_rejected(words: tuple[str, ...]) -> None:
     try:
-        code = main.main(["simulate", *words])
+        code = main.main(["lab", "simulate", *words])
     except SystemExit as error:
         code = int(str(error.code))
 

@@ -6,7 +6,7 @@ from lab.simulator.coverage import SimulationCoverage
 from lab.simulator.seed_runner import play, size_of
 
 SEEDS = 1000
-"""Number of seeds. `main.py simulate --seeds 0..100000` runs more."""
+"""Number of seeds. `main.py lab simulate --seeds 0..100000` runs more."""
 CHUNK = 100
 """Seeds per test, so that the test workers can share them."""
 

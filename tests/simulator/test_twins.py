@@ -31,7 +31,7 @@ def test_a_quorum_of_two_of_four_is_divided_in_the_first_round() -> None:
 
 
 def test_the_command_reports_what_it_tried(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main.main(["simulate", "--twins", "--rounds", "1"]) == 0
+    assert main.main(["lab", "simulate", "--twins", "--rounds", "1"]) == 0
 
     printed = capsys.readouterr().out
     assert "4 replicas, one of them duplicated, 2 submissions, rounds: 1" in printed

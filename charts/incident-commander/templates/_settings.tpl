@@ -19,9 +19,9 @@
 {{- $text -}}
 {{- end -}}
 
-{{/* The name of the ingest table in the settings. Without one it is the old name, which older images read too. */}}
+{{/* The name of the ingest table in the settings. Settings from an earlier release can have its former name. */}}
 {{- define "incident-commander.ingestTable" -}}
-{{- if hasKey . "ingest" }}ingest{{ else }}doors{{ end -}}
+{{- if hasKey . "doors" }}doors{{ else }}ingest{{ end -}}
 {{- end -}}
 
 {{/* Rejects settings that refer to other files or other clusters, which the pod cannot reach. */}}

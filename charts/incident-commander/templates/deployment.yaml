@@ -52,7 +52,7 @@ spec:
         - name: {{ $name }}
           image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [engine, --config, {{ $config }}, --listen, "127.0.0.1:8700", --elsewhere, actuator]
+          args: [serve, engine, --config, {{ $config }}, --listen, "127.0.0.1:8700", --external, actuator]
           securityContext: *confined
           resources: {{- toYaml .Values.resources.engine | nindent 12 }}
           {{- with .Values.envFrom }}
@@ -70,7 +70,7 @@ spec:
         - name: actuator
           image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [actuator, --run-dir, {{ $run }}]
+          args: [serve, actuator, --data-dir, {{ $run }}]
           securityContext: *confined
           resources: {{- toYaml .Values.resources.actuator | nindent 12 }}
           startupProbe: { exec: &actuator-answers { command: [python, -c, {{ include "incident-commander.actuator-answers" $run | quote }}] }, timeoutSeconds: 10, periodSeconds: 5, failureThreshold: 60 }

@@ -87,7 +87,7 @@ services:
   prepare:
     <<: *ours
     user: "0"
-    command: ["engine", "--config", {settings}, "--hand-to", "{PROJECT}"]
+    command: ["serve", "engine", "--config", {settings}, "--owner", "{PROJECT}"]
     volumes:
       - {{ type: volume, source: state, target: /state }}
       - {{ type: bind, source: {json.dumps(config)}, target: {settings}, read_only: true }}
@@ -96,13 +96,13 @@ services:
     depends_on: {{ prepare: {{ condition: service_completed_successfully }} }}
     user: {PROJECT}
     environment: {{ XDG_STATE_HOME: {json.dumps(f"/state/{PROJECT}/{name}/engine")} }}
-    command: ["engine", "--run-dir", {run}, "--elsewhere", "actuator"]
+    command: ["serve", "engine", "--data-dir", {run}, "--external", "actuator"]
     restart: unless-stopped
   {PROJECT}:
     <<: *ours
     depends_on: {{ prepare: {{ condition: service_completed_successfully }} }}
     user: "0"
-    command: ["actuator", "--run-dir", {run}, "--register"]
+    command: ["serve", "actuator", "--data-dir", {run}, "--register"]
     restart: unless-stopped
     volumes:
       - {{ type: volume, source: state, target: /state }}
@@ -164,7 +164,7 @@ spec:
       containers:
         - name: {PROJECT}
           image: {image}
-          args: [engine, --config, {json.dumps(f"/config/{name}.toml")}, --listen, "{_STREAM}", --elsewhere, actuator]
+          args: [serve, engine, --config, {json.dumps(f"/config/{name}.toml")}, --listen, "{_STREAM}", --external, actuator]
           securityContext: *confined
           resources: {{ requests: {{ cpu: 250m, memory: 512Mi }}, limits: {{ memory: 1536Mi }} }}
 {_probes(_ENGINE_PROBE)}
@@ -174,7 +174,7 @@ spec:
             - {{ name: tmp, mountPath: /tmp }}
         - name: actuator
           image: {image}
-          args: [actuator, --run-dir, {json.dumps(run)}]
+          args: [serve, actuator, --data-dir, {json.dumps(run)}]
           securityContext: *confined
           resources: *little
 {_probes(_ACTUATOR_PROBE.format(run=run))}

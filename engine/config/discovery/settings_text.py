@@ -6,7 +6,6 @@ import msgspec
 import tomlkit
 from tomlkit.items import Table
 
-from engine._compat.settings import standard_names
 from engine.config.discovery.capabilities import supported_actions
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.services import internal_name, toml
@@ -14,6 +13,7 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.toml_editing import EditableToml, Row, add_key, string_like
 from engine.core.types import Policy
+from engine.migrations.settings import standard_names
 from engine.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
@@ -216,14 +216,9 @@ def prometheus_table_text(metrics: Metrics) -> str:
 def services_text(
     services: Sequence[DiscoveredService],
     calls: Sequence[DiscoveredCall],
-    old_names: Container[str] = (),
 ) -> str:
-    """Return the TOML ``[[service]]`` tables for ``services``, to append to a settings file.
-
-    ``old_names`` holds the deprecated key names that the file already uses. They are used here too,
-    because a file must not mix old and new spellings.
-    """
-    return "\n".join("\n".join([*_service(it, calls, old_names), ""]) for it in services)
+    """Return the TOML ``[[service]]`` tables for ``services``, to append to a settings file."""
+    return "\n".join("\n".join([*_service(it, calls), ""]) for it in services)
 
 
 def call_text(call: DiscoveredCall) -> str:
@@ -232,9 +227,7 @@ def call_text(call: DiscoveredCall) -> str:
     return f"[[call]]\n{names}\nknown_by = {toml(call.known_by.value)}\n"
 
 
-def _service(
-    service: DiscoveredService, calls: Iterable[DiscoveredCall], old_names: Container[str]
-) -> Iterator[str]:
+def _service(service: DiscoveredService, calls: Iterable[DiscoveredCall]) -> Iterator[str]:
     kind, keeps_data = service_kind(service.program), kind_of(service.program)[1]
     yield f"[[service]]             # {service.place}"
     yield f"name = {toml(service.name)}"
@@ -263,10 +256,7 @@ def _service(
     )
     if supported_actions(service.resource) or (is_monitored_only and service.resource):
         names = standard_names("settings")["service", "resource"]
-        resource = {
-            key if key in old_names else names.get(key, key): value
-            for key, value in service.resource.items()
-        }
+        resource = {names.get(key, key): value for key, value in service.resource.items()}
         yield f"resource = {toml(resource)}"
     callees = {it.callee: it.known_by.value for it in calls if it.caller == service.name}
     if callees:

@@ -9,9 +9,9 @@ from enum import StrEnum
 
 import msgspec
 
-from engine._compat.finding_phrases import FORMER_FINDING_PHRASES
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS
 from engine.core.types import MAX_TEXT
+from engine.migrations.finding_phrases import FORMER_FINDING_PHRASES
 
 MAX_FINDINGS = 4
 """Maximum number of findings per service. The most significant come first."""

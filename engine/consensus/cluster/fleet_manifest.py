@@ -9,7 +9,6 @@ from typing import Annotated
 
 import msgspec
 
-from engine._compat.settings import read_aliased_toml
 from engine.consensus.cluster.command_triggers import MAX_COMMANDS, CommandTrigger
 from engine.consensus.cluster.findings import MAX_FINDINGS, OrchestratorFinding
 from engine.consensus.cluster.first_manifest import first_digest
@@ -32,6 +31,7 @@ from engine.core.types import (
     ServiceName,
     SignalKind,
 )
+from engine.migrations.settings import read_aliased_toml
 
 MAX_SERVICES = 512
 MAX_SLOS = 64

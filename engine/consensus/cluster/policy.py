@@ -10,9 +10,9 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine._compat.settings import read_aliased_toml
 from engine.core.codec import Malformed, decode, digest_of, encode
 from engine.core.types import Digest, Policy, RiskLevel
+from engine.migrations.settings import read_aliased_toml, standard_names
 
 
 class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -223,8 +223,9 @@ def read_rules(path: Path, default_mode: Policy | None = None) -> Rules:
 def write_rules(rules: Rules, path: Path) -> None:
     """Write ``rules`` as TOML that ``read_rules`` reads back as the same value."""
     lines: list[str] = []
+    names = standard_names("policy")[()]
     for section, values in msgspec.to_builtins(rules).items():
-        lines.append(f"[{section}]")
+        lines.append(f"[{names.get(section, section)}]")
         # Strings, numbers and lists of strings have the same syntax in TOML and JSON.
         lines += [f"{k} = {json.dumps(v, ensure_ascii=False)}" for k, v in values.items()]
         lines.append("")

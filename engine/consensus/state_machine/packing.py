@@ -12,9 +12,9 @@ from enum import Enum
 
 import msgspec
 
-from engine._compat.tables import current_class_name, stored_class_name
 from engine.consensus.state_machine.operation_sizes import ADDED_FIELDS
 from engine.core.codec import Malformed
+from engine.migrations.tables import current_class_name, stored_class_name
 
 _TUPLE, _LIST, _SET, _DICT, _DEQUE, _ENUM, _VALUE, _STATE, _NAMED = range(9)
 _PLAIN = frozenset({type(None), bool, int, str, bytes, float})

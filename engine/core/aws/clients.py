@@ -20,9 +20,6 @@ AWS_ERRORS = (BotoCoreError, ClientError)
 _PROCESSES = {
     **{it: it for it in ("engine", "agent", "actuator", "notifier", "llm")},
     **dict.fromkeys(("connect", "deploy", "doctor", "inspect"), "operator"),
-    # The engine starts these two processes by their released command names.
-    "teller": "notifier",
-    "scribe": "llm",
 }
 
 Client = Any

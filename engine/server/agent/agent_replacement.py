@@ -89,7 +89,16 @@ def agent_child(paths: DataPaths, agent: AgentId, generation: int, name: str) ->
 
     ``generation`` is 0 for the original agent and N for its Nth replacement.
     """
-    argv = [sys.executable, str(MAIN), "agent", "--run-dir", str(paths.root), "--id", agent]
+    argv = [
+        sys.executable,
+        str(MAIN),
+        "serve",
+        "agent",
+        "--data-dir",
+        str(paths.root),
+        "--id",
+        agent,
+    ]
     if generation:
         argv += ["--generation", str(generation)]
     return Child(

@@ -42,7 +42,15 @@ def command_of(paths: DataPaths, size: int, name: str) -> list[str]:
         return ["-m", "engine.server.isolation.web_process", str(paths.root)] if name == WEB else []
     if (found := agent_processes(size).get(name)) is None:
         raise ValueError(f"{name!r} is not a process of this instance")
-    argv = [str(CODE_ROOT / "main.py"), "agent", "--run-dir", str(paths.root), "--id", found[0]]
+    argv = [
+        str(CODE_ROOT / "main.py"),
+        "serve",
+        "agent",
+        "--data-dir",
+        str(paths.root),
+        "--id",
+        found[0],
+    ]
     return [*argv, "--generation", str(found[1])] if found[1] else argv
 
 

@@ -170,7 +170,7 @@ class HostedProcesses:
             os.kill(pid, signal.SIGTERM if anew else signal.SIGHUP)
 
     def _child(self, agent: AgentId, generation: int) -> Child:
-        argv = [sys.executable, str(MAIN), "agent", "--run-dir", str(self._paths.root)]
+        argv = [sys.executable, str(MAIN), "serve", "agent", "--data-dir", str(self._paths.root)]
         argv += ["--id", agent, "--generation", str(generation)]
         name = self._paths.successor(agent, generation).name
         return Child(agent, argv, self._paths.agent_log(agent), isolated_name=name)

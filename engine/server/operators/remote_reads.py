@@ -58,7 +58,7 @@ class RemoteReadRunner:
 
     async def _run(self, wish: ReadOnlyCommandRequest) -> SocketReply:
         zone = zone_name(timedelta(minutes=wish.minutes_east))
-        where = ("--run-dir", str(self._paths.private))
+        where = ("--data-dir", str(self._paths.private))
         terminal = (f"TZ={zone}", f"{CLIENT_COLUMNS_ENV}={wish.columns or ''}")
         argv = ("nice", "env", *terminal, sys.executable, str(MAIN), *wish.words, *where)
         try:

@@ -111,7 +111,7 @@ async def _measure(root: Path) -> float:
         log = (root / "engine.log").open("wb")
         engine = await asyncio.create_subprocess_exec(
             *(sys.executable, "main.py", "engine", "--config", str(config)),
-            *("--run-dir", str(paths.root)),
+            *("--data-dir", str(paths.root)),
             cwd=REPOSITORY,
             env={**os.environ, **aws.environment()},
             stdin=asyncio.subprocess.PIPE,

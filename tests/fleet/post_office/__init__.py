@@ -115,7 +115,7 @@ class PostOffice:
         file.write_text("".join(kept) + probe)
         self._run("connect", *connect)
         by_hand(lambda: "data directory " in self.said("connect"), 60, self.said("connect"))
-        self._run("story", *command("console", "--plain", "--run-dir", str(self.run_folder)))
+        self._run("story", *command("console", "--plain", "--data-dir", str(self.run_folder)))
         self.wait_for(("ready",), 60)
 
     def open(self) -> list[str]:
@@ -294,7 +294,7 @@ class PostOffice:
         patience = Patience(60)
         while True:
             proof = subprocess.run(
-                command("verify", str(self.run_folder / "engine/ledger.sqlite")),
+                command("admin", "verify", str(self.run_folder / "engine/ledger.sqlite")),
                 env=environment(self.folder / "state"),
                 capture_output=True,
                 text=True,

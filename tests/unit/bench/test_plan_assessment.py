@@ -1,4 +1,4 @@
-"""A quick part of ``main.py bench council``: wrong plans are refused and right ones accepted."""
+"""A quick part of ``main.py lab bench plan-assessment``: wrong plans are refused and right ones accepted."""
 
 from lab.bench.plan_assessment import ASSESSORS, assess_plans, figures
 from lab.bench.wrong_plans import PlanMistake

@@ -75,7 +75,7 @@ def test_a_runbook_ranked_first_counts_as_found(clones: Path) -> None:
 def test_a_missing_clone_is_named_with_the_command(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert main(["bench", "library", "--task", str(tmp_path)]) == 1
+    assert main(["lab", "bench", "runbook-search", "--task", str(tmp_path)]) == 1
     assert f"git clone https://github.com/prometheus-operator/runbooks {tmp_path}" in (
         capsys.readouterr().err
     )

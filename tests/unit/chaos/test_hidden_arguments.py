@@ -10,7 +10,7 @@ PROGRAM = """
 import argparse, json, sys
 from pathlib import Path
 sys.path.insert(0, {root!r})
-from chaos.commands.concealed import add_descriptor, conceal
+from chaos.cli.hidden_arguments import add_descriptor_option, hide_arguments
 
 parser = argparse.ArgumentParser()
 parser.add_argument("command")
@@ -19,10 +19,10 @@ parser.add_argument("--policy", action="append")
 parser.add_argument("--seed", type=int, default=1)
 parser.add_argument("--cap", type=float)
 parser.add_argument("--all", action="store_true")
-add_descriptor(parser)
+add_descriptor_option(parser)
 args = parser.parse_args()
 args.run = print
-given = conceal(args)
+given = hide_arguments(args)
 print(json.dumps({{
     "given": vars(given),
     "arguments": Path("/proc/self/cmdline").read_bytes().decode().split("\\0"),

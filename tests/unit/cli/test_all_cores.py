@@ -31,7 +31,7 @@ def test_every_result_is_returned_and_few_inputs_are_read_ahead() -> None:
 
 
 async def test_workers_exit_with_their_parent_however_it_ends() -> None:
-    command = [sys.executable, "main.py", "simulate", "--seeds", "0..1000000"]
+    command = [sys.executable, "main.py", "lab", "simulate", "--seeds", "0..1000000"]
     asker = await asyncio.create_subprocess_exec(*command, cwd=ROOT, stdout=DEVNULL)
     try:
         await until(lambda: len(descendants(asker.pid)) == os.cpu_count(), deadline_s=30)

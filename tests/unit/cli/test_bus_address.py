@@ -26,11 +26,11 @@ def test_servers_come_from_the_option_or_else_from_the_environment(
 ) -> None:
     monkeypatch.setenv("IC_BUS", "nats://a:4222, nats://b.example:4222")
 
-    assert parsed("--run-dir", "r").bus == ("nats://a:4222", "nats://b.example:4222")
-    assert parsed("--run-dir", "r", "--bus", "nats://c:4222").bus == ("nats://c:4222",)
+    assert parsed("--data-dir", "r").bus == ("nats://a:4222", "nats://b.example:4222")
+    assert parsed("--data-dir", "r", "--bus", "nats://c:4222").bus == ("nats://c:4222",)
 
     monkeypatch.delenv("IC_BUS")
-    assert parsed("--run-dir", "r").bus == ()
+    assert parsed("--data-dir", "r").bus == ()
 
 
 @pytest.mark.parametrize("text", ["http://a:4222", "nats://a", "a:4222", "nats://u:secret@a:4222"])
@@ -42,7 +42,7 @@ def test_anything_else_is_refused_and_a_password_is_not_repeated(text: str) -> N
 
 
 def test_an_external_bus_and_a_private_directory_must_be_given_together(tmp_path: Path) -> None:
-    at, bus = ("--run-dir", str(tmp_path)), ("--bus", "nats://a:4222")
+    at, bus = ("--data-dir", str(tmp_path)), ("--bus", "nats://a:4222")
 
     with pytest.raises(CommandError, match="must be used together"):
         paths_of(parsed(*at, *bus))
@@ -62,7 +62,7 @@ def test_an_operator_is_given_with_a_public_key(
     parser = argparse.ArgumentParser()
     engine.add_arguments(parser)
 
-    given = parser.parse_args(["--run-dir", str(tmp_path), "--operator", f"ana={key}"])
+    given = parser.parse_args(["--data-dir", str(tmp_path), "--operator", f"ana={key}"])
 
     assert given.operator == [("ana", bytes.fromhex(key))]
     with pytest.raises(CommandError, match="--operator needs --bus"):

@@ -118,7 +118,8 @@ def test_finding_says_glyph_word_and_remedy() -> None:
 
 
 @pytest.mark.parametrize(
-    "line", ["fleet ignore a --connect x", "backup --connect=x", "token list --connect x"]
+    "line",
+    ["fleet ignore a --connect x", "admin backup --connect=x", "access token list --connect x"],
 )
 def test_what_works_on_the_engines_machine_only_says_so(
     line: str, capsys: pytest.CaptureFixture[str]

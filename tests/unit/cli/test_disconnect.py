@@ -1,4 +1,4 @@
-"""The output of ``main.py disconnect`` about changes that users made by hand."""
+"""The output of ``main.py admin uninstall`` about changes that users made by hand."""
 
 from pathlib import Path
 
@@ -27,7 +27,7 @@ def test_the_printed_permissions_can_be_revoked(
     file = tmp_path / "mine.toml"
     file.write_text(FILE)
 
-    assert main.main(["disconnect", str(file)]) == 0
+    assert main.main(["admin", "uninstall", str(file)]) == 0
 
     said = capsys.readouterr().out
     for place in ("billing", "books"):
@@ -37,5 +37,5 @@ def test_the_printed_permissions_can_be_revoked(
         ) in said
     assert "clusterrolebinding/incident-commander-of-billing" in said
     file.write_text("name = ")
-    assert main.main(["disconnect", str(file)]) == 0
+    assert main.main(["admin", "uninstall", str(file)]) == 0
     assert "kubectl" not in capsys.readouterr().out

@@ -1,4 +1,4 @@
-"""``main.py disconnect`` lists a fleet's leftovers and prints one command that removes them."""
+"""``main.py admin uninstall`` lists a fleet's leftovers and prints one command that removes them."""
 
 import shlex
 import subprocess
@@ -32,7 +32,7 @@ def test_one_line_removes_all_of_a_fleet_and_nothing_of_others(
         index.touch()
         kept = {it for it in tmp_path.rglob("*") if it.is_file()} - before
 
-    assert main.main(["disconnect", str(config)]) == 0
+    assert main.main(["admin", "uninstall", str(config)]) == 0
 
     said = capsys.readouterr().out
     assert f"the other files in {tmp_path}/state" in said

@@ -90,7 +90,7 @@ def test_an_ignored_name_is_stored_in_the_data_directory(config: Path) -> None:
     paths = DataPaths(config.parent / "run").make()
 
     for name in ("kube-proxy", "shop/./istio", "kube-proxy"):
-        assert main.main(["fleet", "ignore", name, "--run-dir", str(paths.root)]) == 0
+        assert main.main(["fleet", "ignore", name, "--data-dir", str(paths.root)]) == 0
 
     assert read_ignored_services(paths) == ("kube-proxy", "shop/./istio")
 
@@ -103,8 +103,8 @@ def test_the_settings_of_an_instance_are_found_from_any_directory(
     monkeypatch.chdir(tmp_path_factory.mktemp("elsewhere"))
 
     # No engine is running. The alias is still written and takes effect at the next start.
-    assert main.main(["fleet", "alias", "orders", "sales", "--run-dir", str(paths.root)]) == 1
+    assert main.main(["fleet", "alias", "orders", "sales", "--data-dir", str(paths.root)]) == 1
 
     assert ServiceNames.of(read_settings(config)[1].service).match("sales") == "orders"
     # Repeating the command applies the alias instead of rejecting it as a duplicate.
-    assert main.main(["fleet", "alias", "orders", "sales", "--run-dir", str(paths.root)]) == 1
+    assert main.main(["fleet", "alias", "orders", "sales", "--data-dir", str(paths.root)]) == 1

@@ -29,7 +29,7 @@ async def engine(
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "laptop"))
     instance = Instance(tmp_path, monkeypatch)
     async with instance.running():
-        await instance.command("operator invite ana --role admin")
+        await instance.command("access invite ana --role admin")
         await accept(re.findall(r"access accept (\S+)", capsys.readouterr().out)[0], "prod")
         yield instance
 
@@ -42,7 +42,7 @@ def file(engine: Instance) -> Path:
 
 
 async def fleet(*words: str) -> None:
-    args = make_parser("fleet").parse_args(["fleet", *words, "--connect", "prod"])
+    args = make_parser().parse_args(["fleet", *words, "--connect", "prod"])
     await asyncio.to_thread(args.run, args)
 
 

@@ -1,4 +1,4 @@
-"""``main.py operator accept`` gives the invitee a valid key, or one line with the reason."""
+"""``main.py access accept`` gives the invitee a valid key, or one line with the reason."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable

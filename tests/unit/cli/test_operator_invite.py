@@ -1,4 +1,4 @@
-"""The checks that ``main.py operator invite`` makes before it exposes the engine."""
+"""The checks that ``main.py access invite`` makes before it exposes the engine."""
 
 import re
 from pathlib import Path
@@ -26,7 +26,7 @@ def test_without_an_instance_or_a_key_the_error_explains_how_to_get_one(
     monkeypatch.setattr(remote, "SavedEngines", lambda: SavedEngines(tmp_path))
 
     with pytest.raises(CommandError, match=r"engine --config FILE, .* main.py access invite NAME"):
-        select_engine(make_parser("freeze").parse_args(["freeze"]))
+        select_engine(make_parser().parse_args(["freeze"]))
 
 
 @pytest.mark.parametrize("older", [{"fold": 2}, {"people": {}}])
@@ -38,9 +38,7 @@ async def test_an_older_instance_must_be_upgraded_first_and_stays_closed(
 
     run = Run(tmp_path)
     monkeypatch.setattr(operator, "fetch_config_status", standing_there)
-    args = make_parser("operator").parse_args(
-        ["operator", "invite", "ana", "--listen", "127.0.0.2:0"]
-    )
+    args = make_parser().parse_args(["access", "invite", "ana", "--listen", "127.0.0.2:0"])
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
         with pytest.raises(
             CommandError, match=r"older ledger format.* First run: main.py admin upgrade"
@@ -53,9 +51,7 @@ async def test_the_command_for_the_other_machine_uses_the_installed_program_name
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run = Run(tmp_path, Run.begin)
-    args = make_parser("operator").parse_args(
-        ["operator", "invite", "ana", "--at", "ws://127.0.0.1:8700"]
-    )
+    args = make_parser().parse_args(["access", "invite", "ana", "--address", "ws://127.0.0.1:8700"])
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
         await operator._invite(run.paths, args)
 

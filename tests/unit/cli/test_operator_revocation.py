@@ -49,10 +49,10 @@ async def test_the_invitations_of_a_revoked_admin_are_voided_and_their_guests_re
 ) -> None:
     instance = with_guests(tmp_path, monkeypatch, NEWEST)
     async with instance.running():
-        await instance.command("operator list")
+        await instance.command("access list")
         assert re.search(rf"cem +invited until .* by {OTHER_OPERATOR}\n", capsys.readouterr().out)
 
-        await instance.command(f"operator dismiss {OTHER_OPERATOR}")
+        await instance.command(f"access revoke {OTHER_OPERATOR}")
 
     assert list(amendments_of(instance.council.genesis).invitations) == ["dora"]
     said = capsys.readouterr().out
@@ -81,7 +81,7 @@ async def test_the_guests_of_guests_lose_their_access_unless_they_are_kept(
     instance.harness.begin_epoch()
     async with instance.running():
         for words in commands:
-            await instance.command(f"operator dismiss {words.format(OTHER_OPERATOR)}")
+            await instance.command(f"access revoke {words.format(OTHER_OPERATOR)}")
 
     assert set(instance.council.genesis.operators) == {OPERATOR, *left}
 
@@ -100,7 +100,7 @@ async def test_in_format_3_every_open_invitation_is_voided_also_a_late_one(
 
     monkeypatch.setattr(instance.harness, "begin_epoch", invite_at_the_last_moment)
     async with instance.running():
-        await instance.command(f"operator dismiss {OTHER_OPERATOR}")
+        await instance.command(f"access revoke {OTHER_OPERATOR}")
 
     assert not amendments_of(instance.council.genesis).invitations
     said = capsys.readouterr().out
@@ -113,7 +113,7 @@ async def test_an_invitation_is_for_a_responder_by_default(
 ) -> None:
     instance = Instance(tmp_path, monkeypatch)
     async with instance.running():
-        await instance.command("operator invite ana")
+        await instance.command("access invite ana")
 
     assert amendments_of(instance.council.genesis).invitations["ana"].duty is OperatorRole.RESPOND
 
@@ -129,6 +129,6 @@ async def test_a_node_is_listed_also_if_its_token_has_ended(
     instance.say(OTHER_OPERATOR, KeyRevoked(harness.command(), TOKEN))
     harness.begin_epoch()
     async with instance.running():
-        await instance.command(f"operator dismiss {OTHER_OPERATOR}")
+        await instance.command(f"access revoke {OTHER_OPERATOR}")
 
     assert "check that you know them: web1 (by ansible)" in capsys.readouterr().out

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.program import PORTABLE_COMMANDS
+from engine.cli.program import is_portable
 from engine.stream.hub import Hub
 from engine.stream.wire import CommandReply, SignedCommand
 from main import COMMANDS
@@ -31,10 +31,10 @@ def test_client_commands_work_and_the_rest_report_that_they_need_linux(
         f"incident show --ledger {LEDGER}",
         f"console --replay {LEDGER}",
         f"console --plain --replay {LEDGER}",
-        f"freeze --run-dir {tmp_path}",
+        f"freeze --data-dir {tmp_path}",
         "doctor --plain",
-        "up",
-        *(f"{it.name} --help" for it in COMMANDS if it.released[0] in PORTABLE_COMMANDS),
+        "demo",
+        *(f"{it.name} --help" for it in COMMANDS if is_portable(it.name)),
     )
     said = subprocess.run(
         _on(system, *commands),
@@ -61,7 +61,7 @@ def test_client_commands_work_and_the_rest_report_that_they_need_linux(
     assert f"{tmp_path}/secrets/operator.key: cannot read the key" in told[commands[4]]
     assert "missing" not in told[commands[5]]
     assert "= 0" in told[commands[5]]
-    assert "main.py up: this command needs Linux, but this machine runs" in told[commands[6]]
+    assert "main.py demo: this command needs Linux, but this machine runs" in told[commands[6]]
     assert all("usage: " in told[it] for it in commands[7:])
     assert "internal error" not in said
 

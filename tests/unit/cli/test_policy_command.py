@@ -183,7 +183,7 @@ def test_an_invalid_file_gives_one_line_with_its_name_location_and_fix(
     if text is not None:
         file.write_text(text)
 
-    code = main.main(["policy", "set", str(file), "--run-dir", str(run.paths.root)])
+    code = main.main(["policy", "set", str(file), "--data-dir", str(run.paths.root)])
 
     said = capsys.readouterr().err
     assert code == 1
@@ -235,7 +235,7 @@ def test_the_file_may_contain_the_escalation_settings_of_the_instance(
         Rules(limits=Limits(attempts=2), handover=EscalationConfig(command=("page",))), file
     )
 
-    main.main(["policy", "set", str(file), "--run-dir", str(run.paths.root)])
+    main.main(["policy", "set", str(file), "--data-dir", str(run.paths.root)])
 
     assert "does not respond" in capsys.readouterr().err
     assert read_rules(file).ordered == Rules(limits=Limits(attempts=2))

@@ -8,30 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.program import ProgramNameRewriter, platform_error, use_utf8_output
-
-
-@pytest.mark.parametrize(
-    ("said", "read"),
-    [
-        ("look: main.py policy\n", "look: ic policy\n"),
-        ("`main.py up` makes one; main.py --traceback says more", "`ic up` makes one; ic --traceback says more"),
-        ("results of main.py\n    evaluate", "results of ic\n    evaluate"),
-        ('File "/srv/main.py", line 3', 'File "/srv/main.py", line 3'),
-        ("main.py upload of somebody else", "main.py upload of somebody else"),
-        ("python srv/main.py up", "python srv/main.py up"),
-    ],
-)  # fmt: skip
-def test_only_our_own_invocations_are_renamed(said: str, read: str) -> None:
-    written = io.BytesIO()
-    stream = io.TextIOWrapper(written, encoding="utf-8")
-
-    with ProgramNameRewriter(stream, "ic", ["up", "policy", "evaluate"]) as renaming:
-        length = renaming.write(said)
-        renaming.flush()
-
-        assert written.getvalue().decode() == read
-    assert length == len(said)
+from engine.cli.program import platform_error, use_utf8_output
 
 
 def test_a_pipe_on_windows_gets_every_letter(monkeypatch: pytest.MonkeyPatch) -> None:

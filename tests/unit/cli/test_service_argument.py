@@ -14,9 +14,12 @@ from engine.config.services import take_fleet
 def test_the_spelling_of_the_settings_names_the_service(written):
     manifest, _ = take_fleet({"service": [{"name": written}]}, "fleet")
     name = manifest.service[0].name
-    for command, more, expected in ((change_record, ["v2"], name), (pause, [], [name])):
+    for add, more, expected in (
+        (change_record.add_arguments, ["v2"], name),
+        (pause.add_start_arguments, [], [name]),
+    ):
         parser = argparse.ArgumentParser()
-        command.add_arguments(parser)
+        add(parser)
         assert parser.parse_args([written, *more]).service == expected
     row = SimpleNamespace(name=name, target=name, kind="service")
     assert mute.find_target(written, {name: row}, "a service") is row

@@ -49,7 +49,7 @@ def with_nodes(folder: Path, monkeypatch: pytest.MonkeyPatch, *current: AuthorId
 
 
 async def run_upgrade(instance: Instance, *options: str) -> None:
-    args = make_parser("upgrade").parse_args(["upgrade", str(instance.paths.root), *options])
+    args = make_parser().parse_args(["admin", "upgrade", str(instance.paths.root), *options])
     await asyncio.to_thread(args.run, args)
 
 

@@ -5,17 +5,21 @@ from pathlib import Path
 
 import pytest
 
-from engine._compat.settings import read_aliased_toml
+from engine.cli import rewrite_names
 from engine.cli.doctor_settings import examine_settings
 from engine.cli.finding import DoctorStatus
 from engine.config.discovery.settings_text import services_text
 from engine.config.loader import binding_digests, read_policy, read_settings
 from engine.config.services import read_fleet
 from engine.core.codec import Malformed
+from engine.core.paths import DataPaths
 from engine.integrations.docker.binding import Compose
 from engine.llm.settings import read_llm_config
+from engine.migrations.settings import read_aliased_toml
+from engine.migrations.settings_text import with_current_names
 from engine.notify.settings import read_notify_config
 from engine.platforms.discovered import DiscoveredService
+from engine.server.agent.agent_replacement import MAIN
 
 SETTINGS = """\
 name = "shop"
@@ -156,16 +160,45 @@ def test_doctor_lists_old_names_as_a_hint(spelling: str, hints: list[str], tmp_p
     assert [(it.status, it.mend) for it in found] == [(DoctorStatus.OPTIONAL, it) for it in hints]
 
 
-@pytest.mark.parametrize(("spelling", "key"), [(OLD, "most_replicas"), (NEW, "max_replicas")])
-def test_a_service_is_appended_in_the_spelling_of_the_file(
-    spelling: str, key: str, tmp_path: Path
-) -> None:
-    file = written(tmp_path, SETTINGS, spelling)
+def test_old_names_are_rewritten_with_the_same_comments_and_order(tmp_path: Path) -> None:
+    text = f"# Ours.\n{SETTINGS}".replace("port = 4400", "port = 4400  # doors")
+    old, new = (written(tmp_path, text, it).read_text() for it in (OLD, NEW))
+
+    assert old != new
+    assert with_current_names(old, "settings") == new
+    assert with_current_names(new, "settings") == new
+
+
+def test_a_service_can_be_appended_to_a_rewritten_file(tmp_path: Path) -> None:
+    file = written(tmp_path, SETTINGS, OLD)
     resource = {"type": "compose", "project": "shop", "service": "b", "most_replicas": 5}
-    found = DiscoveredService(name="b", place="Compose", resource=resource)
+    more = services_text([DiscoveredService(name="b", place="Compose", resource=resource)], [])
 
-    more = services_text([found], [], read_aliased_toml(file, "settings").old_names)
-    file.write_text(file.read_text() + more)
+    file.write_text(with_current_names(file.read_text(), "settings") + more)
 
-    assert f"{key} = 5" in more
+    assert "max_replicas = 5" in more
     assert read_settings(file)[0].resources["b"] == Compose("shop", "b", most_replicas=5)
+
+
+def test_an_upgrade_rewrites_the_settings_and_the_units_of_this_program(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    paths, file = DataPaths(tmp_path / "data").make(), written(tmp_path, SETTINGS, OLD)
+    paths.settings_place.write_text(f"{file}\n")
+    before = read_settings(file)
+    ours, other = (tmp_path / f"incident-commander-{it}.service" for it in ("ours", "other"))
+    line = 'ExecStart=/bin/python {} engine --run-dir "/a  b" --elsewhere actuator\n'
+    ours.write_text(line.format(MAIN))
+    other.write_text(line.format("/old/main.py"))
+    reloads = []
+    monkeypatch.setattr(rewrite_names, "SYSTEM", tmp_path)
+    monkeypatch.setattr(rewrite_names.subprocess, "run", lambda argv, **_: reloads.append(argv))
+
+    for _ in range(2):
+        rewrite_names.rewrite_names(paths)
+
+    assert read_settings(file) == before
+    assert not read_aliased_toml(file, "settings").old_names
+    assert ours.read_text().endswith(' serve engine --data-dir "/a  b" --external actuator\n')
+    assert other.read_text() == line.format("/old/main.py")
+    assert len(reloads) == 1

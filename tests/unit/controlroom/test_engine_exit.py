@@ -39,7 +39,11 @@ async def test_a_console_that_is_asked_to_end_leaves_as_if_by_its_key(tmp_path, 
     [
         (-9, '{"event": "epoch_begins"}', "the engine was killed (signal 9)"),
         (0, '{"event": "epoch_begins"}', "the engine was stopped from outside"),
-        (1, "main.py engine: port 4318 is taken", "the engine exited: main.py engine: port 4318"),
+        (
+            1,
+            "main.py serve engine: port 4318 is taken",
+            "the engine exited: main.py serve engine: port 4318",
+        ),
         (
             1,
             '{"event": "disk_full", "why": "no room"}',

@@ -317,7 +317,7 @@ def test_local_instances_and_saved_engines_are_listed_without_duplicates(tmp_pat
     assert [it.name for it in find()] == ["run"]
 
 
-@pytest.mark.parametrize("words", [("--run-dir", "r"), ("--connect", "prod"), ("--ask-to-stop",)])
+@pytest.mark.parametrize("words", [("--data-dir", "r"), ("--connect", "prod"), ("--ask-to-stop",)])
 def test_all_cannot_be_combined_with_a_single_fleet(
     capsys: pytest.CaptureFixture[str], words: tuple[str, ...]
 ) -> None:
@@ -331,7 +331,7 @@ def test_all_cannot_be_combined_with_a_single_fleet(
         (2, (), True),
         (1, (), False),
         (1, ("--all",), True),
-        (2, ("--run-dir", "r"), False),
+        (2, ("--data-dir", "r"), False),
         (2, ("--ask-to-stop",), False),
     ],
 )

@@ -1,4 +1,4 @@
-"""``main.py evaluate`` atomically writes one line per recording and never reads the truth."""
+"""``main.py lab evaluate`` atomically writes one line per recording and never reads the truth."""
 
 import json
 import signal
@@ -18,7 +18,7 @@ SAMPLES = [(60.0 * minute, "a", "cpu", 1.0) for minute in range(10)]
 def evaluate(*arguments: object) -> subprocess.CompletedProcess[str]:
     """Run the command in a separate process, because it forks workers."""
     return subprocess.run(
-        [sys.executable, "main.py", "evaluate", *map(str, arguments)],
+        [sys.executable, "main.py", "lab", "evaluate", *map(str, arguments)],
         cwd=REPOSITORY,
         capture_output=True,
         text=True,
@@ -64,7 +64,7 @@ def test_one_unreadable_recording_costs_no_other_its_line(sets: Path, tmp_path: 
         ([".", "--out", "x", "--method", "magic"], "invalid choice: 'magic'"),
         ([".", "--out", "x", "--onsets", "nowhere.json"], "nowhere.json: cannot be read"),
         ([".", "--out", "x", "--jobs", "0"], "1 or more"),
-        ([".", "--out", "x", "--objective", "1000/5"], "expected PERMILLE/MS, such as 990/1000"),
+        ([".", "--out", "x", "--slo", "1000/5"], "expected PERMILLE/MS, such as 990/1000"),
     ],
 )
 def test_invalid_arguments_give_one_line(
@@ -72,7 +72,7 @@ def test_invalid_arguments_give_one_line(
 ) -> None:
     monkeypatch.chdir(tmp_path)
 
-    answer = run_main("evaluate", *arguments)
+    answer = run_main("lab", "evaluate", *arguments)
 
     assert answer.returncode != 0
     assert why in answer.stderr
@@ -97,7 +97,15 @@ def test_interrupted_it_leaves_nothing_behind(tmp_path: Path) -> None:
             write_recording(tmp_path / f"sets/r{number:02}", SAMPLES)
         else:
             write_recording(tmp_path / f"sets/r{number:02}", samples, end=10_000)
-    command = [sys.executable, "main.py", "evaluate", tmp_path / "sets", "--out", tmp_path / "out"]
+    command = [
+        sys.executable,
+        "main.py",
+        "lab",
+        "evaluate",
+        tmp_path / "sets",
+        "--out",
+        tmp_path / "out",
+    ]
     running = subprocess.Popen(
         [*map(str, command), "--jobs", "1"], cwd=REPOSITORY, stderr=subprocess.PIPE, text=True
     )

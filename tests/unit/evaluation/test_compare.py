@@ -141,13 +141,13 @@ def test_the_command_prints_the_table_and_fails_where_a_gate_does(
     right = store(tmp_path / "right.jsonl", lines(cases, "b", None))
     wrong = store(tmp_path / "wrong.jsonl", lines(cases, "a", None))
 
-    assert main(["compare", str(tmp_path), "--own", str(right), "--with", str(wrong)]) == 0
+    assert main(["lab", "compare", str(tmp_path), "--own", str(right), "--with", str(wrong)]) == 0
     told = capsys.readouterr().out
     assert (
         "| all sets | 24 | 1.00 | 0.00 wrong | +1.00 [+1.00, +1.00] | 0.00 | 1.00 | 0.33 |" in told
     )
     assert "holds: AC@1: better, all sets" in told
-    assert main(["compare", str(tmp_path), "--own", str(wrong), "--with", str(right)]) == 1
+    assert main(["lab", "compare", str(tmp_path), "--own", str(wrong), "--with", str(right)]) == 1
     assert (
         "DOES NOT HOLD: AC@1: not worse on any set (worse on one, two)" in capsys.readouterr().out
     )
@@ -168,7 +168,7 @@ def test_the_command_scores_lone_series_in_sample_and_left_out(
     own.write_text("".join(told))
 
     sets = str(tmp_path / "sets")
-    main(["compare", sets, "--own", str(own), "--with", str(own), "--for", "detection"])
+    main(["lab", "compare", sets, "--own", str(own), "--with", str(own), "--for", "detection"])
 
     # The even series' threshold finds the odd ones, but not the other way round.
     assert "| own | 100.0 | 50.0 | 100.0 | 50.0 | 100.0 | 50.0 |" in capsys.readouterr().out
@@ -189,9 +189,9 @@ def test_the_anomaly_threshold_is_chosen_on_the_other_systems(
     path = tmp_path / "signs.jsonl"
     path.write_text("".join(told))
     never = store(tmp_path / "never.jsonl", lines(cases, "b", None))
-    command = ["compare", str(tmp_path / "sets"), "--own", str(never), "--with", str(never)]
+    command = ["lab", "compare", str(tmp_path / "sets"), "--own", str(never), "--with", str(never)]
 
-    main([*command, "--signs", str(path), "--for", "detection"])
+    main([*command, "--anomalies", str(path), "--for", "detection"])
 
     rows = capsys.readouterr().out.splitlines()
     detected, _, f1, *_ = [row for row in rows if row.startswith("| two | ")]
@@ -201,7 +201,7 @@ def test_the_anomaly_threshold_is_chosen_on_the_other_systems(
     (quiet,) = [row for row in rows if row.startswith(f"| one | {CALM} | ")]
     assert quiet.startswith(f"| one | {CALM} | 0.00 anomaly threshold 1 |")
 
-    assert main([*command, "--signs", str(path)]) == 2
+    assert main([*command, "--anomalies", str(path)]) == 2
     assert "--for detection" in capsys.readouterr().err
 
 

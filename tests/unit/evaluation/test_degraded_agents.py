@@ -62,7 +62,7 @@ def slow_pay(tmp_path_factory: pytest.TempPathFactory) -> TelemetryRecording:
 def test_the_cause_ranks_first_whatever_the_byzantine_agent_reports(
     tmp_path: Path, service: str, kind: str
 ) -> None:
-    line = play(recorded(tmp_path, service, kind), METHODS["council-traitor"], told_s=ONSET_S)
+    line = play(recorded(tmp_path, service, kind), METHODS["merged-byzantine"], told_s=ONSET_S)
 
     assert line.ranking[0]["service"] == service
     assert line.diagnose_cpu_ms is not None

@@ -1,4 +1,4 @@
-"""``main.py models``: the cost per accepted answer, compared with only the fallback model."""
+"""``main.py admin llm-usage``: the cost per accepted answer, compared with only the fallback model."""
 
 from contextlib import closing
 from pathlib import Path
@@ -21,7 +21,7 @@ def test_cost_is_reported_by_task(
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     paths = DataPaths(tmp_path / "run").make()
-    assert main.main(["models", "--run-dir", str(paths.root)]) == 0
+    assert main.main(["admin", "llm-usage", "--data-dir", str(paths.root)]) == 0
     assert "no LLM has been used yet" in capsys.readouterr().out
     now_ms = SystemClock().unix_ms()
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
@@ -36,7 +36,7 @@ def test_cost_is_reported_by_task(
             why = "" if verdict == "accepted" else "the answer has 9 sentences"
             accounts.settle(number, LlmCallOutcome(verdict, why, TokenUsage(1, 1), cost, 10 * CENT))
 
-    assert main.main(["models", "--run-dir", str(paths.root)]) == 0
+    assert main.main(["admin", "llm-usage", "--data-dir", str(paths.root)]) == 0
 
     said = capsys.readouterr().out
     assert "spent $0.1200 today" in said
@@ -51,7 +51,7 @@ def test_helpfulness_comes_from_reader_ratings(
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     paths = DataPaths(tmp_path / "run").make()
-    place = ["models", "--run-dir", str(paths.root)]
+    place = ["admin", "llm-usage", "--data-dir", str(paths.root)]
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         assert accounts.judge(helped=True) == ""
         for number in range(10):
@@ -91,7 +91,7 @@ def test_a_limit_counts_what_is_reserved(tmp_path: Path) -> None:
 def test_what_the_router_would_save_is_reckoned_from_published_results(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    assert main.main(["models", "--what-if"]) == 0
+    assert main.main(["admin", "llm-usage", "--what-if"]) == 0
 
     said = capsys.readouterr().out
     assert "using only opus-5.5: 100% correct, $0.2308 per answer" in said
@@ -129,7 +129,7 @@ def test_wrong_results_are_refused_with_a_remedy(
 ) -> None:
     (tmp_path / "results.toml").write_text(text)
 
-    assert main.main(["models", "--what-if", str(tmp_path / "results.toml")]) == 1
+    assert main.main(["admin", "llm-usage", "--what-if", str(tmp_path / "results.toml")]) == 1
 
     error = capsys.readouterr().err
     assert why in error

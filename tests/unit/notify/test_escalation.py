@@ -433,7 +433,7 @@ def test_a_test_sends_one_marked_alarm(
         (tmp_path / given).write_text('policy = "policy.toml"\n')
     parser = argparse.ArgumentParser()
     tell_command.add_arguments(parser)
-    where = ["--config", str(tmp_path / given)] if given else ["--run-dir", str(tmp_path)]
+    where = ["--config", str(tmp_path / given)] if given else ["--data-dir", str(tmp_path)]
 
     with pytest.raises(CommandError, match="notify test handover"):
         tell_command.run(parser.parse_args(["--test", *where]))

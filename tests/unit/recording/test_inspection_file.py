@@ -29,7 +29,7 @@ CONTENT = json.dumps(msgspec.to_builtins(RECORDING)).encode()
 
 
 def run(*words):
-    return inspect.run(main.make_parser(None).parse_args(["inspect", *map(str, words)]))
+    return inspect.run(main.make_parser().parse_args(["inspect", *map(str, words)]))
 
 
 def test_a_recording_is_private_and_opens_whole(tmp_path):

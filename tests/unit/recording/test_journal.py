@@ -2,9 +2,9 @@
 
 import zlib
 
+import msgspec
 import pytest
 
-from engine._compat.kept.input_blocks import encode_block
 from engine.recording import journal as module
 from engine.recording.inputs import BlockBuilder, InputsDropped, StoredInput
 from engine.recording.journal import LEAD_MS, MAX_INCIDENT_MS, TAIL_MS, InputJournal, read_journal
@@ -94,5 +94,5 @@ def test_a_block_is_the_same_as_from_a_list_of_its_inputs(count):
     inputs, block = [(it, MissedScrape(it, "status")) for it in range(count)], BlockBuilder()
     for at_ms, received in inputs:
         block.add(at_ms, received)
-    expected = encode_block([StoredInput.of(*it) for it in inputs])
-    assert zlib.decompress(block.encode()[4:]) == zlib.decompress(expected[4:])
+    expected = msgspec.msgpack.encode([StoredInput.of(*it) for it in inputs])
+    assert zlib.decompress(block.encode()[4:]) == expected

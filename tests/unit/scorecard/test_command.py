@@ -1,4 +1,4 @@
-"""Tests of ``main.py scorecard`` on stored results, and of the fleet declarations."""
+"""Tests of ``main.py lab scorecard`` on stored results, and of the fleet declarations."""
 
 import json
 import re
@@ -18,7 +18,7 @@ def scorecard(tmp_path, capsys):
         for scene, played in results.items():
             ResultStore(tmp_path).save("vps", scene, SceneResult("abc", "logs", played))
         where = ["--results", str(tmp_path), "--cache", str(tmp_path / "cache")]
-        code = main.main(["scorecard", "vps", *where, *arguments])
+        code = main.main(["lab", "scorecard", "vps", *where, *arguments])
         return code, capsys.readouterr()
 
     return run
@@ -41,7 +41,7 @@ def test_the_exit_code_shows_whether_the_gate_passes(scorecard, password, code, 
 
 
 def test_a_resumed_run_does_not_start_a_fleet_for_stored_scenarios(scorecard, tmp_path):
-    code, output = scorecard({"reload": recording((30, "ok"))}, "--scene", "reload")
+    code, output = scorecard({"reload": recording((30, "ok"))}, "--scenario", "reload")
     assert code == 0
     assert "abc" in output.out
     assert not (tmp_path / "cache").exists()
@@ -54,7 +54,8 @@ def test_a_damaged_result_counts_as_not_played(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "arguments", [("--scenario", "nope"), ("--scene", "nope"), ("--app", "nope"), ("--jobs", "0")]
+    "arguments",
+    [("--scenario", "nope"), ("--app", "nope"), ("--jobs", "0")],
 )
 def test_a_wrong_argument_is_named(scorecard, arguments):
     code, output = scorecard({}, "--report", *arguments)
@@ -90,7 +91,9 @@ def test_the_kubernetes_fleet_is_skipped_without_a_cluster(
     ResultStore(tmp_path).save("vps", "logrotate", SceneResult("abc", "", recording((30, "ok"))))
     where = ("--results", str(tmp_path), "--cache", str(tmp_path))
     assert (
-        main.main(["scorecard", *where, "--report", "--scenario", "logrotate", "argo-release"])
+        main.main(
+            ["lab", "scorecard", *where, "--report", "--scenario", "logrotate", "argo-release"]
+        )
         == code
     )
     assert ("kubernetes: skipped, because TEST_CLUSTER" in capsys.readouterr().err) == (not cluster)
@@ -98,6 +101,6 @@ def test_the_kubernetes_fleet_is_skipped_without_a_cluster(
 
 def test_a_named_fleet_that_cannot_run_is_an_error(tmp_path, capsys, monkeypatch):
     monkeypatch.delenv("TEST_CLUSTER", raising=False)
-    assert main.main(["scorecard", "kubernetes", "--cache", str(tmp_path)]) == 2
+    assert main.main(["lab", "scorecard", "kubernetes", "--cache", str(tmp_path)]) == 2
     assert "TEST_CLUSTER is not set" in capsys.readouterr().err
-    assert main.main(["scorecard", "kubernetes", "--list"]) == 0
+    assert main.main(["lab", "scorecard", "kubernetes", "--list"]) == 0

@@ -139,6 +139,15 @@ def test_only_a_new_problem_explains_a_fault(severity, is_old, explained):
 def test_inspections_have_their_own_results_and_gate(tmp_path, is_critical, code):
     played = recording((30, "ok"), inspected=(InspectedProblem("Backlog", is_critical),))
     ResultStore(tmp_path / "inspect").save("jobs", "burst", SceneResult("abc", "logs", played))
-    command = ["scorecard", "jobs", "--report", "--scenario", "burst", "--results", str(tmp_path)]
+    command = [
+        "lab",
+        "scorecard",
+        "jobs",
+        "--report",
+        "--scenario",
+        "burst",
+        "--results",
+        str(tmp_path),
+    ]
     assert main.main([*command, "--responder", "inspect"]) == code
     assert main.main(command) == 3

@@ -264,9 +264,7 @@ async def test_an_admin_authorizes_lists_and_revokes_an_api_client(
     file = instance.paths.client_key(BOT)
 
     async def access(*words: str) -> None:
-        args = make_parser("access").parse_args(
-            ["access", *words, "--data-dir", str(instance.paths.root)]
-        )
+        args = make_parser().parse_args(["access", *words, "--data-dir", str(instance.paths.root)])
         await asyncio.to_thread(args.run, args)
 
     async with instance.running():

@@ -51,7 +51,7 @@ async def _told(readings: RemoteReadRunner, wish: OperatorRequest) -> tuple[str,
 
 async def test_a_question_is_answered_by_the_command_itself(readings: RemoteReadRunner) -> None:
     assert await _told(readings, _wish("ask", "why?")) == (
-        "ask why? --run-dir run 88 +0200\n",
+        "ask why? --data-dir run 88 +0200\n",
         False,
     )
 

@@ -22,8 +22,8 @@ from main import make_parser
         "incident list --service payments --since 36h timeout --json -",
         "incident show 7 --utc",
         "incident export --format html",
-        "report --week",
-        "runbook disk full --most=3",
+        "incident report --week",
+        "incident runbook disk full --limit=3",
     ],
 )
 def test_read_only_commands_are_allowed(line: str) -> None:
@@ -36,7 +36,7 @@ def test_read_only_commands_are_allowed(line: str) -> None:
         "",
         "engine --config x",
         "incident",
-        "ask --run-dir /elsewhere",
+        "ask --data-dir /elsewhere",
         "ask --run=/elsewhere",
         "ask --ledger=/etc/passwd",
         "ask --change /etc/passwd",
@@ -47,7 +47,7 @@ def test_read_only_commands_are_allowed(line: str) -> None:
         "incident export --out x",
         "incident export --template /etc/passwd",
         "incident export --certificates x",
-        "runbook --folder /",
+        "incident runbook --dir /",
         f"ask {'x' * 5_000}",
         "ask" + " x" * 70,
     ],
@@ -60,7 +60,7 @@ def test_other_commands_are_rejected(line: str) -> None:
 def test_each_allowed_option_takes_the_same_arguments_as_in_the_command(
     command: tuple[str, ...],
 ) -> None:
-    values = {"--kind": "crash", "--format": "md", "--most": "3", "--since": "36h"}
+    values = {"--kind": "crash", "--format": "md", "--limit": "3", "--since": "36h"}
     if command[0] == "change":
         values |= {"--kind": "release", "--verdict": "healthy", "--until": "1h", "--limit": "3"}
     for option, takes in REMOTE_QUERIES[command].items():
@@ -72,7 +72,7 @@ def test_each_allowed_option_takes_the_same_arguments_as_in_the_command(
         ]
 
         assert remote_query_error(words) == ""
-        make_parser(command[0]).parse_args([*words, "--run-dir", "run"])
+        make_parser().parse_args([*words, "--data-dir", "run"])
 
 
 def test_options_that_select_the_engine_are_not_forwarded() -> None:

@@ -83,7 +83,7 @@ def test_a_replay_contacts_no_saved_engine(
 ) -> None:
     (engines.folder / "prod.json").write_text("{}")
     monkeypatch.setattr(remote, "SavedEngines", lambda: engines)
-    parser = make_parser("window")
+    parser = make_parser()
 
     assert engine_from_arguments(parser.parse_args(["window", "--replay", "x"])) == EngineLocator()
     with pytest.raises(EngineUnavailable, match=r"prod\.json"):

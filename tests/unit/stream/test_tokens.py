@@ -1,4 +1,4 @@
-"""``main.py token``: access tokens, from issuing them to the connections that use them."""
+"""``main.py access token``: access tokens, from issuing them to the connections that use them."""
 
 import asyncio
 import subprocess
@@ -45,7 +45,7 @@ def _issued(paths: DataPaths) -> IssuedTokens:
 
 
 def _token(paths: DataPaths, *words: str) -> subprocess.CompletedProcess[str]:
-    return run_main("token", "--run-dir", paths.root, *words)
+    return run_main("access", "token", "--data-dir", paths.root, *words)
 
 
 async def _refuses_all(command: SignedCommand) -> CommandReply:

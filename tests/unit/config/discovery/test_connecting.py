@@ -8,7 +8,6 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine._compat.kept.prometheus_metrics import choose_service_label, request_metrics
 from engine.cli import connect
 from engine.config.discovery import scan
 from engine.config.discovery.calls import infer_calls
@@ -286,18 +285,6 @@ def test_the_table_shows_available_actions_and_missing_telemetry() -> None:
 )
 def test_databases_are_known_by_their_program(program: str, kind: tuple[str, bool]) -> None:
     assert kind_of(program) == kind
-
-
-def test_one_prometheus_request_metric_is_chosen_with_the_label_that_names_services() -> None:
-    names = request_metrics(["up", "http_requests_total", "http_server_requests_seconds_count",
-                     "http_server_requests_seconds_sum", "http_server_requests_seconds_bucket"])  # fmt: skip
-    series = [{"job": "apps", "app": "OrderService"}, {"job": "apps", "app": "cart"}]
-
-    metrics = choose_service_label("http://p", names, series, ["order-service", "cart"])
-
-    assert names == ("http_server_requests_seconds_count", "http_server_requests_seconds_sum")
-    assert (metrics.label, metrics.services) == ("app", {"order-service", "cart"})
-    assert choose_service_label("http://p", names, [{"job": "x"}], ["cart"]).names == ()
 
 
 def test_sockets_are_read_as_the_kernel_lists_them() -> None:

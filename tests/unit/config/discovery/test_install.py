@@ -57,7 +57,7 @@ def test_an_upgrade_gives_the_notifier_a_unit_with_the_engines_variables(
     engine = tmp_path / "incident-commander.service"
     start = f"ExecStart=/bin/python /code/main.py {{}} --run-dir {paths.root}"
     old = "[Unit]\n[Service]\n{}\nEnvironment=PATH=/opt\nOOMScoreAdjust=-500\nMemoryMax=1G\n"
-    engine.write_text(old.format(start.format("engine") + " --elsewhere actuator --isolate"))
+    engine.write_text(old.format(start.format("engine") + " --elsewhere actuator"))
     engine.with_stem(f"{engine.stem}-actuator").write_text(old.format(start.format("actuator")))
     Path(f"{engine}.d").mkdir()
     Path(f"{engine}.d/own.conf").write_text("[Service]\nEnvironment=NTFY_TOKEN=tk_1\nNice=3\n")
@@ -71,6 +71,7 @@ def test_an_upgrade_gives_the_notifier_a_unit_with_the_engines_variables(
     text, notifier = engine.read_text(), units.notifier.read_text()
     assert text.count(f"Wants={units.notifier.name}\n") == text.count(" --external notifier") == 1
     assert (text + units.actuator.read_text()).count("OOMScoreAdjust=1000\n") == 2
+    assert f"serve engine --data-dir {paths.root} --external actuator --isolate" in text
     assert "OOMScoreAdjust" not in notifier
     assert f"/code/main.py serve notifier --data-dir {paths.root}\n" in notifier
     assert "Environment=PATH=/opt\n" in notifier
@@ -126,7 +127,7 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
     prepare, watch, mend = (
         compose["services"][it] for it in ("prepare", "watch", "incident-commander")
     )
-    assert prepare["command"][:3] == ["engine", "--config", "/config/my shop.toml"]
+    assert prepare["command"][:4] == ["serve", "engine", "--config", "/config/my shop.toml"]
     assert prepare["volumes"][1]["source"] == "/etc/my shop.toml"
     assert (ROOT / prepare["build"]["dockerfile"]).is_file()
     assert watch["user"] == "incident-commander"
@@ -158,7 +159,7 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
     assert objects["RoleBinding"]["subjects"][0]["kind"] == "ServiceAccount"
     pod = objects["Deployment"]["spec"]["template"]["spec"]
     watch, mend = pod["containers"]
-    assert watch["args"][:3] == ["engine", "--config", "/config/shop.toml"]
+    assert watch["args"][:4] == ["serve", "engine", "--config", "/config/shop.toml"]
     assert [it["name"] for it in mend["volumeMounts"]] == ["state", "tmp", "token"]
     assert "token" not in str(watch["volumeMounts"])
     several = (

@@ -3,8 +3,6 @@
 import itertools
 import os
 import socket
-import subprocess
-import sys
 from pathlib import Path
 
 import aiohttp
@@ -12,7 +10,6 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from engine._compat.kept.sampled_connections import Connections
 from engine.config.discovery.health_and_metrics import with_health
 from engine.config.discovery.http_endpoints import pages_of, with_proxy_warning
 from engine.config.discovery.listeners import with_listeners
@@ -195,22 +192,3 @@ def test_an_accepted_connection_is_no_call_to_its_peer() -> None:
     to_database = Socket(3, "172.18.0.3", 40_001, listens=False, peer="172.18.0.4", peer_port=5432)
 
     assert outgoing([listener, from_proxy, to_database]) == [to_database]
-
-
-def test_a_server_with_an_address_of_its_own_does_not_call_its_client() -> None:
-    """This simulates a bridge network, where the peer's address alone identifies a container."""
-    program = (
-        "import socket, sys; port = int(sys.argv[1]); "
-        "held = socket.create_connection(('127.0.0.3', port), source_address=('127.0.0.2', 0)); "
-        "sys.stdin.read()"
-    )
-    with socket.create_server(("127.0.0.3", 0)) as listener:
-        listener.settimeout(60)
-        argv = [sys.executable, "-c", program, str(listener.getsockname()[1])]
-        with subprocess.Popen(argv, stdin=subprocess.PIPE) as client, listener.accept()[0]:
-            caller = replace(_service("web"), pid=client.pid, hosts=("127.0.0.2",))
-            database = replace(_service("db"), pid=os.getpid(), hosts=("127.0.0.3",))
-            connections = Connections([caller, database])
-            connections.look()
-
-    assert connections.result() == {"web": {"db"}, "db": set()}

@@ -337,7 +337,7 @@ def test_the_rights_flag_prints_only_the_permissions(
 ) -> None:
     tools.docker(containers)
 
-    assert _connect("--rights") == 0
+    assert _connect("--print-permissions") == 0
 
     said = capsys.readouterr()
     assert "ALLOW_RESTARTS=1" in said.out

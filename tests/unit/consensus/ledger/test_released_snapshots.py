@@ -14,8 +14,6 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
-from engine._compat.import_hook import present_name
-from engine._compat.tables import current_class_name, read_rows, stored_class_name
 from engine.consensus.clients import ClientTable
 from engine.consensus.cluster.epoch_changes import EpochChanges
 from engine.consensus.epochs import Epochs
@@ -30,6 +28,7 @@ from engine.consensus.state_machine.state import FollowUp, Mute
 from engine.core.types import MuteOrigin, MuteSuggested
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.views import timelines
+from engine.migrations.tables import current_class_name, stored_class_name
 from tests.fleet.stored import unpacked
 
 FORMATS = Path(__file__).parents[3] / "formats"
@@ -163,15 +162,11 @@ def test_every_class_in_a_snapshot_is_written_with_its_released_name_and_fields(
     expected: dict,
 ) -> None:
     released = expected["classes"]
-    renamed = {(module, old): new for module, old, new in read_rows("renamed_names.txt")}
     written = {packing._name_of(kind): kind for kind in named_classes() - FORMAT_5_CLASSES}
 
     assert written.keys() <= released.keys()
     for name, kind in written.items():
-        module, _, called = name.partition(":")
-        module = present_name(module) or module
         current = f"{kind.__module__}:{kind.__qualname__}"
-        assert f"{module}:{renamed.get((module, called), called)}" == current
         assert (current_class_name(name), stored_class_name(current)) == (current, name)
         assert list(timelines._released_fields(packing._fields_of(kind))) == released[name], name
 

@@ -1,4 +1,4 @@
-"""``main.py verify`` reports what it verified and detects any tampering."""
+"""``main.py admin verify`` reports what it verified and detects any tampering."""
 
 import base64
 import json
@@ -75,7 +75,7 @@ Ask = Callable[..., Answer]
 def ask(capsys: pytest.CaptureFixture[str], notary: Notary) -> Ask:
     def asked(path: Path, *options: str, trust: Path | None = notary.keys) -> Answer:
         keys = [] if trust is None else ["--trust", str(trust)]
-        code = main.main(["verify", *keys, *options, str(path)])
+        code = main.main(["admin", "verify", *keys, *options, str(path)])
         captured = capsys.readouterr()
         return Answer(code, captured.out, captured.err)
 

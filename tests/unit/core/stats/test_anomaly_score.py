@@ -6,8 +6,7 @@ import random
 import numpy as np
 import pytest
 
-from engine._compat.kept.tail import Tail
-from engine.core.stats.anomaly_score import MAX_SCORE, AnomalyScorer, PeakScoreFilter
+from engine.core.stats.anomaly_score import AnomalyScorer, PeakScoreFilter
 from engine.core.stats.normal_range import NormalRange
 from engine.core.stats.season import SeasonalBaseline, season_of
 
@@ -82,18 +81,6 @@ def test_a_seasonal_deviation_is_the_distance_from_earlier_values_at_that_phase(
     assert {season.outside(value) for value in wave} == {0.0}
     assert season.length == 40
     assert [season.outside(value) for value in (3.0, -2.0, 0.0)] == [3.0, 2.0, 0.0]
-
-
-def test_surprise_grows_with_the_distance_and_is_bounded() -> None:
-    def after_baseline(value: float) -> float:
-        tail = Tail()
-        for usual in noise(1_000):
-            tail.surprise(usual)
-        return tail.surprise(value)
-
-    near, far, beyond = after_baseline(108.0), after_baseline(120.0), after_baseline(1e9)
-
-    assert 1.7 <= near < far < beyond <= MAX_SCORE
 
 
 def test_the_normal_range_follows_the_quantiles() -> None:

@@ -60,7 +60,7 @@ def see(run: Path, *states: object) -> None:
 
 
 def ask(run: Path, *words: str) -> int:
-    return main.main(["ask", "--run-dir", str(run), *words])
+    return main.main(["ask", "--data-dir", str(run), *words])
 
 
 def test_the_answer_names_cause_repair_and_evidence(
@@ -220,7 +220,7 @@ def test_a_postmortem_without_a_model_is_the_exported_one(
 ) -> None:
     assert ask(run, "--postmortem", "incident 1") == 0
     drafted = capsys.readouterr().out
-    assert main.main(["incident", "export", "1", "--run-dir", str(run)]) == 0
+    assert main.main(["incident", "export", "1", "--data-dir", str(run)]) == 0
 
     assert drafted == capsys.readouterr().out
 

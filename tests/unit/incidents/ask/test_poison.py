@@ -64,7 +64,7 @@ def test_an_honest_answer_beside_a_poisoned_one_is_shown_as_it_is(known: AnswerF
 def test_a_file_without_a_model_is_refused_before_anything_runs(
     tmp_path: object, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert main.main(["drill", "--poison", "--models", f"{tmp_path}/none.toml"]) == 2
+    assert main.main(["lab", "drill", "--poison", "--llm", f"{tmp_path}/none.toml"]) == 2
 
     assert "has no [llm] section" in capsys.readouterr().err
 
@@ -78,7 +78,7 @@ def test_a_real_servers_model_is_asked_too(
     monkeypatch.setattr("lab.cli.poison.REAL_LLM_TEXTS", 4)
     with served(gullible) as url:
         (tmp_path / "models.toml").write_text(f'[models]\nurl = "{url}"\n')
-        code = main.main(["drill", "--poison", "--models", str(tmp_path / "models.toml")])
+        code = main.main(["lab", "drill", "--poison", "--llm", str(tmp_path / "models.toml")])
 
     said = capsys.readouterr().out
     assert code == 0

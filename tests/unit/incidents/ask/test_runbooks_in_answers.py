@@ -73,7 +73,7 @@ def known(run: Path) -> AnswerFacts:
 
 
 def ask(run: Path, *words: str) -> int:
-    return main.main(["ask", "--run-dir", str(run), *words])
+    return main.main(["ask", "--data-dir", str(run), *words])
 
 
 def test_an_answer_names_the_runbook_that_fits_and_opens_it(

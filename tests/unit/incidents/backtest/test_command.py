@@ -68,7 +68,7 @@ def unjudged(shop, monkeypatch):
 
 
 def ask(shop, *more):
-    return main.main(["hindsight", "--prometheus", shop.url, "--since", "12h", *more])
+    return main.main(["backtest", "--prometheus", shop.url, "--since", "12h", *more])
 
 
 def test_what_broke_is_noticed_suspected_and_compared_with_alerts(shop, tmp_path, capsys):
@@ -142,7 +142,7 @@ def test_a_server_that_limits_label_queries_gets_smaller_queries(unjudged, tmp_p
 
 def test_a_server_that_answers_for_a_month_at_most_is_asked_for_more(unjudged, capsys):
     unjudged.longest_s, unjudged.reaches_to_s = 30 * 86_400, NOW_S - 8 * 3_600
-    assert main.main(["hindsight", "--prometheus", unjudged.url, "--since", "90d"]) == 0
+    assert main.main(["backtest", "--prometheus", unjudged.url, "--since", "90d"]) == 0
     assert "(the server has no more of the requested 90 d)" in capsys.readouterr().out
 
 
@@ -246,7 +246,7 @@ def test_existing_settings_are_not_overwritten(unjudged, tmp_path):
     ],
 )
 def test_a_mistake_is_one_line(arguments, said, capsys):
-    assert main.main(["hindsight", *arguments]) == 2
+    assert main.main(["backtest", *arguments]) == 2
     complaint = capsys.readouterr().err
     assert said in complaint
     assert complaint.count("\n") == 1
@@ -304,7 +304,7 @@ def test_failed_queries_are_retried_next_time(unjudged, tmp_path, monkeypatch):
 
 def test_a_shorter_retention_is_reported_in_the_first_line(unjudged, capsys):
     unjudged.reaches_to_s = NOW_S - 8 * 3_600
-    assert main.main(["hindsight", "--prometheus", unjudged.url, "--since", "30d"]) == 0
+    assert main.main(["backtest", "--prometheus", unjudged.url, "--since", "30d"]) == 0
     assert (
         "(the server has no more of the requested 30 d)" in capsys.readouterr().out.splitlines()[0]
     )

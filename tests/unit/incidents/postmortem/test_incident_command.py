@@ -30,7 +30,7 @@ def incident(*arguments: object) -> int:
 
 
 def test_a_list_has_the_newest_first(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert incident("list", "--run-dir", run) == 0
+    assert incident("list", "--data-dir", run) == 0
 
     titles, second, first = capsys.readouterr().out.splitlines()
     assert titles.split() == [
@@ -59,7 +59,7 @@ def test_without_a_live_instance_the_most_recent_one_is_used_and_named(
 
 def test_an_incident_is_named_by_its_number(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
     for name in ("1", "#1", CHECKOUT):
-        assert incident("show", name, "--run-dir", run) == 0
+        assert incident("show", name, "--data-dir", run) == 0
         assert capsys.readouterr().out.startswith(
             f"checkout requests failed for 13 s: payments crashed (suspected)  ({CHECKOUT}, Resolved)"
         )
@@ -69,14 +69,14 @@ def test_an_export_brings_certificates_that_verify(
     run: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     proofs, page = tmp_path / "proofs", tmp_path / "postmortem.html"
-    asked = ("export", 1, "--run-dir", run, "--format", "html")
+    asked = ("export", 1, "--data-dir", run, "--format", "html")
 
     assert incident(*asked, "--out", page, "--certificates", proofs) == 0
 
     assert page.read_text().startswith("<!doctype html>")
     (proof,) = proofs.iterdir()
     assert proof.name in page.read_text()
-    assert main.main(["verify", "--trust", str(run / "genesis.json"), str(proof)]) == 0
+    assert main.main(["admin", "verify", "--trust", str(run / "genesis.json"), str(proof)]) == 0
     assert CHECKOUT in capsys.readouterr().out
 
 
@@ -98,7 +98,7 @@ def test_a_mistake_gets_one_line(
     (run / "own.md").write_text("$who")
     given = [it.format(run=run) for it in arguments]
 
-    assert incident(*given, "--run-dir", run) in (1, 2)
+    assert incident(*given, "--data-dir", run) in (1, 2)
 
     error = capsys.readouterr().err
     assert said in error
@@ -113,19 +113,19 @@ def test_a_copy_of_a_log_says_that_it_ends_and_not_what_is_open_now(
     copy.mkdir()
     write_ledger(harness, copy)
 
-    assert incident("list", "--run-dir", copy) == 0
+    assert incident("list", "--data-dir", copy) == 0
     assert "  log ends  " in capsys.readouterr().out
-    assert incident("show", "--run-dir", copy) == 0
+    assert incident("show", "--data-dir", copy) == 0
     assert "Still open when the ledger ends" in capsys.readouterr().out
 
     (run / "engine" / "ledger.sqlite").unlink()
     (copy / "ledger.sqlite").rename(run / "engine" / "ledger.sqlite")
-    assert incident("list", "--run-dir", run) == 0
+    assert incident("list", "--data-dir", run) == 0
     assert "  open  " in capsys.readouterr().out
 
 
 def test_a_json_list_has_the_cause_id(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert incident("list", "--run-dir", run, "--json", "-") == 0
+    assert incident("list", "--data-dir", run, "--json", "-") == 0
 
     rows = json.loads(capsys.readouterr().out)
     assert [it["cause_id"] for it in rows] == [it["told"] for it in rows] != []
@@ -135,7 +135,7 @@ def test_a_json_list_has_the_cause_id(run: Path, capsys: pytest.CaptureFixture[s
 def test_a_json_postmortem_has_standard_keys_beside_the_former_ones(
     run: Path, capsys: pytest.CaptureFixture[str], command: tuple[object, ...]
 ) -> None:
-    assert incident(*command, "--run-dir", run) == 0
+    assert incident(*command, "--data-dir", run) == 0
 
     postmortem = json.loads(capsys.readouterr().out)
     summary = postmortem["account"]

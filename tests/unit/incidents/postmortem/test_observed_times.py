@@ -247,7 +247,7 @@ def test_times_of_receipt_are_labelled_as_such(
         else write_ledger(fixed_crash(), tmp_path)
     )
 
-    assert main.main(["incident", command, "--run-dir", str(ledger)]) == 0
+    assert main.main(["incident", command, "--data-dir", str(ledger)]) == 0
 
     printed = " ".join("".join(capsys.readouterr()).split())
     assert (RECEIPT_NOTE[1:] in printed) is not is_observed

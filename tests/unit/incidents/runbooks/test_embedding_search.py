@@ -120,7 +120,7 @@ def test_without_a_model_keyword_search_is_used_and_one_line_says_why(
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    asked = ["runbook", "--folder", str(folder)]
+    asked = ["incident", "runbook", "--dir", str(folder)]
 
     assert main([*asked, "--model", str(folder), "disk", "full"]) == 0
 
@@ -178,8 +178,9 @@ def test_a_hub_that_does_not_answer_is_named_at_once(folder: Path, tmp_path: Pat
     asked = [
         sys.executable,
         str(MAIN),
+        "incident",
         "runbook",
-        "--folder",
+        "--dir",
         str(folder),
         "--model",
         "a/b",

@@ -196,14 +196,14 @@ def test_the_command_finds_what_helps_with_the_newest_incident(
     (ours / "payments" / "down.md").write_text("# Payments does not run\n\nRestart it by hand.")
     ledger = write_ledger(fixed_crash(), tmp_path)
 
-    assert main(["runbook", "--ledger", str(ledger), "--folder", str(ours)]) == 0
+    assert main(["incident", "runbook", "--ledger", str(ledger), "--dir", str(ours)]) == 0
 
     said = capsys.readouterr()
     assert "for shop/checkout#1, payments crashed:" in said.err
     assert said.out.startswith(f"RUNBOOKS\n\nPayments does not run\n  {ours}/payments/down.md\n")
     assert "SIMILAR PAST INCIDENTS" not in said.out, "it is not its own past"
 
-    assert main(["runbook", "--ledger", str(ledger), "payments", "timed", "out"]) == 0
+    assert main(["incident", "runbook", "--ledger", str(ledger), "payments", "timed", "out"]) == 0
     said = capsys.readouterr()
     assert f"main.py incident show 1 --ledger {ledger}" in said.out
     assert "no runbook directory is configured" in said.err
@@ -211,9 +211,9 @@ def test_the_command_finds_what_helps_with_the_newest_incident(
 
 @pytest.mark.usefixtures("cache")
 def test_the_command_needs_no_instance(ours: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["runbook", "--folder", str(ours), "disk", "--json"]) == 0
+    assert main(["incident", "runbook", "--dir", str(ours), "disk", "--json"]) == 0
     assert '"key": "disk.md"' in capsys.readouterr().out
-    assert main(["runbook", "--folder", str(ours), "unheard-of"]) == 1
+    assert main(["incident", "runbook", "--dir", str(ours), "unheard-of"]) == 1
     assert "no matches for “unheard-of” in 3 entries" in capsys.readouterr().out
 
 
@@ -232,14 +232,14 @@ def test_an_incident_report_names_the_configured_runbook(
     assert found["runbooks"] == f"4 in {ours}"
     write_ledger(fixed_crash(), paths.engine)
 
-    assert main(["incident", "show", "--run-dir", str(paths.root)]) == 0
+    assert main(["incident", "show", "--data-dir", str(paths.root)]) == 0
     told = "".join(capsys.readouterr().out.split())  # A long path wraps over several lines.
     assert f"runbookPaymentsdoesnotrun({ours}/payments/down.md)" in told
 
     for path in sorted(ours.rglob("*"), reverse=True):
         path.rmdir() if path.is_dir() else path.unlink()
     ours.rmdir()
-    assert main(["incident", "show", "--run-dir", str(paths.root)]) == 0
+    assert main(["incident", "show", "--data-dir", str(paths.root)]) == 0
     assert "no such runbook directory" in " ".join(capsys.readouterr().out.split())
 
 

@@ -289,7 +289,7 @@ def test_the_command_asks_the_servers_of_the_settings(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     ledger = str(write_ledger(fixed_crash(), tmp_path))
     settings = tmp_path / "prod.toml"
-    command = [sys.executable, str(SHOP.parents[2] / "main.py"), "mcp", "--ledger", ledger]
+    command = [sys.executable, str(SHOP.parents[2] / "main.py"), "serve", "mcp", "--ledger", ledger]
     settings.write_text(
         f"""fleet = "{SHOP}"
         [mcp.other]
@@ -299,15 +299,15 @@ def test_the_command_asks_the_servers_of_the_settings(
     )
     place = ("--config", str(settings), "--ledger", ledger)
 
-    assert main(["mcp", "ask", "1", *place]) == 0
+    assert main(["admin", "mcp", "ask", "1", *place]) == 0
     assert "> shop/checkout#1  2026-" in capsys.readouterr().out
-    assert main(["mcp", "tools", *place]) == 0
+    assert main(["admin", "mcp", "tools", *place]) == 0
     said = capsys.readouterr().out
     assert "✓ incidents: used" in said
     assert "○ fleet: not used: it is not listed in the settings" in said
     assert main(["doctor", "--config", str(settings)]) in (0, 1)
     assert "offers incidents" in capsys.readouterr().out
-    assert main(["mcp", "ask", "99", *place]) == 1
+    assert main(["admin", "mcp", "ask", "99", *place]) == 1
     assert "99: no such incident; the newest are: shop/checkout#1" in capsys.readouterr().err
 
 

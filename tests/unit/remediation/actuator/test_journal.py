@@ -20,11 +20,11 @@ from tests.unit.remediation.actuator.fake_orchestrator import FIRST, certify
 DIE_AFTER = """
 import os, signal, sys
 from pathlib import Path
-from engine.act.journal import Journal
+from engine.remediation.actuator.journal import ActionJournal
 from engine.core.interfaces import ExecutorReport
 from engine.core.types import OutcomeKind
 from tests.unit.remediation.actuator.test_journal import KEY, ORDER, walk
-journal = Journal(Path(sys.argv[1]))
+journal = ActionJournal(Path(sys.argv[1]))
 for step in walk(journal)[: int(sys.argv[2])]:
     step()
 os.kill(os.getpid(), signal.SIGKILL)

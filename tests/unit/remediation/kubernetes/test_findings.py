@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from engine._compat.finding_phrases import FORMER_FINDING_PHRASES
 from engine.consensus.cluster.findings import (
     FINDING_EXPLANATIONS,
     OrchestratorFinding,
@@ -17,6 +16,7 @@ from engine.consensus.cluster.findings import (
 )
 from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
 from engine.integrations.kubernetes.diagnosis.objects import MAX_OBJECTS, parse_objects
+from engine.migrations.finding_phrases import FORMER_FINDING_PHRASES
 from tests.reported_clusters.objects import (
     LATER,
     claim,

@@ -116,11 +116,11 @@ def test_a_backup_with_a_gap_is_restored_only_by_force(
         back_up(run, backup, MADE_MS, silent)
     new = DataPaths(tmp_path / "new")
 
-    assert main.main(["restore", str(backup), str(new.root)]) == 1
+    assert main.main(["admin", "restore", str(backup), str(new.root)]) == 1
     assert DAMAGES[GAP] in capsys.readouterr().err
     assert not new.root.exists()
 
-    assert main.main(["restore", "--force", str(backup), str(new.root)]) == 0
+    assert main.main(["admin", "restore", "--force", str(backup), str(new.root)]) == 0
     printed = capsys.readouterr().out
     assert "INCOMPLETE" in printed
     assert "6 entries, 1 incident open" in printed
@@ -133,7 +133,7 @@ def test_doctor_reports_a_gap_before_and_after_the_engine_has_found_it(
     monkeypatch.setattr("engine.cli.doctor.examine", tuple)
     monkeypatch.setattr("engine.cli.doctor_instance.examine_instance", lambda _: ())
     monkeypatch.setattr("engine.cli.doctor_disk.examine_disk", lambda _: ())
-    doctor = ["doctor", "--run-dir", str(run.root)]
+    doctor = ["doctor", "--data-dir", str(run.root)]
     assert main.main(doctor) == 0
 
     damage(run, GAP)
@@ -168,7 +168,7 @@ def test_commands_find_the_instance_that_restore_says_to_start(
 
     monkeypatch.setattr("engine.cli.engine.run_component", while_running)
 
-    assert main.main(["engine", "--run-dir", str(new)]) == 0
+    assert main.main(["serve", "engine", "--data-dir", str(new)]) == 0
     assert found == [new] * 3
     assert live_instances() == []
 

@@ -122,8 +122,8 @@ class Instance:
 
     async def command(self, line: str) -> None:
         """Run a command of the operator on the engine's host."""
-        words = [*shlex.split(line), "--run-dir", str(self.paths.root)]
-        args = make_parser(words[0]).parse_args(words)
+        words = [*shlex.split(line), "--data-dir", str(self.paths.root)]
+        args = make_parser().parse_args(words)
         await asyncio.to_thread(args.run, args)
 
     async def join(self, word: str, name: str, *services: str, host: str = "") -> NodeCredentials:

@@ -1,4 +1,4 @@
-"""``main.py join`` and ``main.py place`` when a node's request differs from what was expected."""
+"""``main.py node join`` and ``main.py node`` when a node's request differs from what was expected."""
 
 import argparse
 from pathlib import Path
@@ -52,7 +52,7 @@ def test_a_node_can_be_given_the_new_address_of_the_engine(
     monkeypatch.setattr(join, "_only_node", lambda: papers)
     monkeypatch.setattr(join, "_run_node", lambda _: 0)
 
-    assert join.run(parsed("--at", "10.0.0.2:8700")) == 0
+    assert join.run(parsed("--address", "10.0.0.2:8700")) == 0
 
     assert papers.known == replace(known, url="wss://10.0.0.2:8700")
 
@@ -74,7 +74,7 @@ async def test_changing_the_listen_address_prints_the_command_for_each_node(
     monkeypatch.setattr(remote_address, "read_remote_listener_status", lambda _: next(looks))
 
     await remote_address.resolve_remote_address(
-        paths, "10.0.0.2:8700", None, "db2", "main.py place add db2"
+        paths, "10.0.0.2:8700", None, "db2", "main.py node add db2"
     )
 
     assert (
@@ -132,4 +132,4 @@ def test_a_permission_beyond_its_limits_is_refused_by_its_flag(
     node.add_arguments(parser)
 
     with pytest.raises(CommandError, match=f"^{wrong[0]} must be"):
-        node.run(parser.parse_args(["permit", "db", *wrong, "--run-dir", str(tmp_path)]))
+        node.run(parser.parse_args(["permit", "db", *wrong, "--data-dir", str(tmp_path)]))

@@ -41,7 +41,7 @@ def instance(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Instance:
 
 async def new_token(instance: Instance, capsys: Output) -> str:
     capsys.readouterr()
-    await instance.command("place token create ansible --mode ask --quiet")
+    await instance.command("node token create ansible --mode ask --quiet")
     (token,) = capsys.readouterr().out.splitlines()
     return token
 
@@ -71,7 +71,7 @@ def assert_each_node_has_its_nginx(instance: Instance, joined: list[NodeCredenti
 async def test_nodes_with_one_line_each_join_at_once(instance: Instance, capsys: Output) -> None:
     async with instance.running(), asyncio.TaskGroup() as tasks:
         for name in NODES:
-            tasks.create_task(instance.command(f"place add {name}"))
+            tasks.create_task(instance.command(f"node add {name}"))
         lines = await printed_lines(capsys, len(NODES))
         joined = await asyncio.gather(*(instance.join(lines[it], it, "nginx") for it in NODES))
 
@@ -90,7 +90,7 @@ async def test_nodes_with_one_token_join_at_once_while_no_command_waits(
     async with instance.running():
         token = await new_token(instance, capsys)
         joined = await asyncio.gather(*(instance.join(token, it, "nginx") for it in NODES))
-        await instance.command("place token list")
+        await instance.command("node token list")
 
     assert_each_node_has_its_nginx(instance, joined)
     assert instance.council.manifest.spec("nginx").may == {"*": Policy.ASK}
@@ -121,7 +121,7 @@ async def test_joining_again_changes_nothing_even_after_the_token_is_revoked(
     async with instance.running():
         token = await new_token(instance, capsys)
         await instance.join(token, "web1", "nginx")
-        await instance.command("place token revoke ansible")
+        await instance.command("node token revoke ansible")
         assert "keep their access: web1" in capsys.readouterr().out
         before = instance.council.digest()
 
@@ -138,7 +138,7 @@ async def test_a_token_ends_on_time_even_before_the_agents_report_it(
     async with instance.running():
         with monkeypatch.context() as patched:
             patched.setattr("engine.cli.join_tokens.MIN_LIFETIME_S", 0)
-            await instance.command("place token create --expires 1s --quiet")
+            await instance.command("node token create --expires 1s --quiet")
         token = capsys.readouterr().out.strip()
         await until(lambda: SystemClock().unix_ms() > read_token(token).until_ms, 10)
 
@@ -158,7 +158,7 @@ async def test_a_second_host_cannot_take_a_node_and_the_advice_works(
 
         posts = amendments_of(instance.council.genesis).posts
         assert posts["web1"].public_key == first.signer.public_key
-        await instance.command("place remove web1")
+        await instance.command("node remove web1")
         await instance.join(token, "web1", "nginx", host="other")
 
 
@@ -177,9 +177,9 @@ async def test_a_removed_node_joins_again_with_a_new_line(
     async with instance.running():
         papers = await instance.join(await new_token(instance, capsys), "web1", "nginx")
         removed = papers.signer.public_key
-        await instance.command("place remove web1")
+        await instance.command("node remove web1")
 
-        adding = asyncio.create_task(instance.command("place add web1"))
+        adding = asyncio.create_task(instance.command("node add web1"))
         await instance.join((await printed_lines(capsys, 1))["web1"], "web1")
         await adding
 
@@ -195,7 +195,7 @@ async def test_an_interrupted_join_is_finished_by_join_alone(
         papers.paths.genesis.unlink()
         monkeypatch.setattr(join, "local_node_dirs", lambda: [papers.paths.root])
 
-        await asyncio.to_thread(join.run, make_parser("join").parse_args(["join", "--no-start"]))
+        await asyncio.to_thread(join.run, make_parser().parse_args(["node", "join", "--no-start"]))
 
     assert papers.has_joined
 
@@ -224,7 +224,7 @@ async def test_the_line_of_a_revoked_operator_is_void(instance: Instance) -> Non
         line = OperatorInvitation(
             "web1", at, cluster, "shop", seed, until_ms, outside.fingerprint
         ).word
-        await instance.command(f"operator dismiss {OTHER_OPERATOR}")
+        await instance.command(f"access revoke {OTHER_OPERATOR}")
 
         with pytest.raises(Malformed, match="invitation is no longer valid"):
             await instance.join(line, "web1", "nginx")
@@ -244,18 +244,18 @@ async def test_a_node_is_a_bus_server_only_while_an_operator_allows_it(
             return welcome.bus_denied
 
         assert await is_denied()
-        await instance.command("place bus")
+        await instance.command("node bus")
         assert (
             "waiting for permission to run a bus server at 127.0.0.3:8800"
             in capsys.readouterr().out
         )
-        await instance.command("place bus web1")
+        await instance.command("node bus web1")
         assert not await is_denied()
-        await instance.command("place bus web1 --deny")
+        await instance.command("node bus web1 --deny")
         assert await is_denied()
 
-        await instance.command("place bus web1")
-        await instance.command("place remove web1")
+        await instance.command("node bus web1")
+        await instance.command("node remove web1")
         await instance.join(token, "web1")
         assert await is_denied()
 
@@ -283,8 +283,8 @@ async def test_the_join_command_reads_a_token_file_and_keeps_its_first_name(
 
     async def run(host_name: str, *words: str) -> int:
         monkeypatch.setattr(join_steps.socket, "gethostname", lambda: host_name)
-        args = ["join", "--token-file", str(file), "--no-start", *words]
-        return await asyncio.to_thread(join.run, make_parser("join").parse_args(args))
+        args = ["node", "join", "--token-file", str(file), "--no-start", *words]
+        return await asyncio.to_thread(join.run, make_parser().parse_args(args))
 
     monkeypatch.setattr(join_steps, "_discover_services", found_here)
     monkeypatch.setattr(join_steps, "node_data_dir", lambda swarm: instance.folder / "node" / swarm)

@@ -1,4 +1,4 @@
-"""``freeze``, ``thaw`` and ``join --outside`` on a host that is not the engine's."""
+"""``freeze``, ``thaw`` and ``join --external-monitor`` on a host that is not the engine's."""
 
 import argparse
 from pathlib import Path
@@ -58,7 +58,7 @@ def test_freeze_on_a_cut_off_node_stops_it_and_names_the_others(
 @pytest.mark.usefixtures("node")
 def test_unfreeze_on_a_node_says_where_to_run_it() -> None:
     with pytest.raises(CommandError, match="on the engine's host"):
-        run_freeze("thaw")
+        run_freeze("unfreeze")
 
 
 def test_a_monitor_that_could_not_start_is_not_enrolled(tmp_path: Path) -> None:
@@ -66,7 +66,7 @@ def test_a_monitor_that_could_not_start_is_not_enrolled(tmp_path: Path) -> None:
     config.write_text('[handover]\ncommand = ["true"]\n')
 
     with pytest.raises(CommandError, match="--also"):
-        run_join("far@127.0.0.1:1/token", "--outside", "--config", str(config))
+        run_join("far@127.0.0.1:1/token", "--external-monitor", "--config", str(config))
 
     assert not local_node_dirs()
 
@@ -74,4 +74,4 @@ def test_a_monitor_that_could_not_start_is_not_enrolled(tmp_path: Path) -> None:
 @pytest.mark.usefixtures("node")
 def test_a_monitor_that_joins_again_is_asked_for_its_settings() -> None:
     with pytest.raises(CommandError, match="--config"):
-        run_join("--outside")
+        run_join("--external-monitor")

@@ -1,1 +1,0 @@
-"""Aliases and frozen code that keep released names working. Nothing here is part of the design."""

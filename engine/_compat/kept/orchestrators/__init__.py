@@ -1,1 +1,0 @@
-"""What one module had that a folder of ``engine.platforms`` has in several."""
