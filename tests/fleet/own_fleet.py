@@ -172,7 +172,6 @@ class OwnFleet:
         """Start the engine first, because the services need its ingest token."""
         config = str(self.folder / "tickets.toml")
         self._run(
-            "serve",
             "engine",
             *command("serve", "engine", "--config", config, "--data-dir", str(self.paths.root)),
         )
