@@ -3,7 +3,8 @@
 from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple
 
-from engine.stream.state import PROBE_SOURCE, Health, ScreenState
+from engine.core.types import PROBE_SOURCE
+from engine.stream.state import Health, ScreenState
 from engine.stream.system_map import new_outages
 from engine.stream.uncounted_requests import why_uncounted
 

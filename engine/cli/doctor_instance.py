@@ -25,6 +25,7 @@ from engine.core.process.exit_record import read_all_exits
 from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
+from engine.core.types import DropReason
 from engine.incidents.postmortem.escaping import plain
 from engine.notify.engine_status import FAILING_CHANNEL, FAILING_HANDOVER
 from engine.server.actuator.actuator_status import wait_for_actuator
@@ -32,14 +33,7 @@ from engine.server.views.notifier_client import NOTIFIER_SILENT, notify_settings
 from engine.stream import legacy_rows
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
-from engine.stream.state import (
-    CHECK_SOURCE_PREFIX,
-    DropReason,
-    Health,
-    ScreenState,
-    ServiceRow,
-    SourceRow,
-)
+from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ScreenState, ServiceRow, SourceRow
 from engine.stream.system_map import SERVICE_WORDS, site_status, sites_in_order
 from engine.telemetry.samples import USERS
 

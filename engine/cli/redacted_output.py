@@ -11,9 +11,10 @@ from engine.core.redaction import redact_output
 _EXEMPT_MODULES = frozenset(
     {
         # These commands exist to print a token, an invitation or a sign-in link.
-        *("add_device", "authorize_client", "node", "operator", "token", "web"),
+        *("engine.cli.add_device", "engine.cli.authorize_client", "engine.cli.node"),
+        *("engine.cli.operator", "engine.cli.token", "engine.cli.web"),
         # The protocol's ids must stay exact. The results of tools are redacted.
-        "mcp",
+        "engine.cli.mcp",
     }
 )
 
@@ -52,9 +53,8 @@ def redacted_output(module: str) -> Generator[None]:
 
     The commands of other packages show the stream, which the engine redacts, or test systems.
     """
-    package, _, name = module.rpartition(".")
     with ExitStack() as stack:
-        if package == __package__ and name not in _EXEMPT_MODULES:
+        if module.startswith("engine.cli.") and module not in _EXEMPT_MODULES:
             stack.enter_context(redirect_stdout(cast("TextIO", _RedactingStream(sys.stdout))))
             stack.enter_context(redirect_stderr(cast("TextIO", _RedactingStream(sys.stderr))))
         yield

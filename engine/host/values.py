@@ -25,6 +25,7 @@ from typing import Any, cast, get_args, get_type_hints
 import msgspec
 
 from engine.host.readings import Reading
+from engine.migrations.tables import stored_field_name
 
 Classes = Mapping[str, type]
 
@@ -67,7 +68,8 @@ def to_json(value: Any) -> Any:  # noqa: ANN401 - Any plain data.
     if isinstance(value, Enum):
         return {"enum": [kind.__name__, value.value if isinstance(value, int) else value.name]}
     if names := _fields(kind):
-        return {"class": [kind.__name__, {it: to_json(getattr(value, it)) for it in names}]}
+        fields = {stored_field_name(kind, it): to_json(getattr(value, it)) for it in names}
+        return {"class": [kind.__name__, fields]}
     if isinstance(value, Mapping):
         items = cast("Mapping[object, object]", value).items()
         return {"dict": [[to_json(key), to_json(it)] for key, it in items]}
@@ -102,8 +104,9 @@ def from_json(stored: Any, classes: Classes) -> Any:  # noqa: ANN401 - Any plain
         return members(content[1]) if isinstance(content[1], int) else members[content[1]]
     if tag == "class":
         kind = classes[content[0]]
-        known = (it for it in content[1].items() if it[0] in _fields(kind))
-        return kind(**{name: from_json(it, classes) for name, it in known})
+        names = {stored_field_name(kind, name): name for name in _fields(kind)}
+        known = names.keys() & content[1].keys()
+        return kind(**{names[it]: from_json(content[1][it], classes) for it in known})
     if tag == "dict":
         return dict(from_json(content, classes))
     if tag == "seconds":

@@ -1,4 +1,4 @@
-"""Reads this package's tables, and looks up the names of classes in snapshots."""
+"""Reads this package's tables, and looks up the stored spellings of classes and fields."""
 
 from functools import cache
 from pathlib import Path
@@ -28,3 +28,13 @@ def current_class_name(stored: str) -> str:
 def stored_class_name(current: str) -> str:
     """Return the ``module:class`` by which snapshots name a class."""
     return _stored_class_names().get(current, current)
+
+
+@cache
+def _stored_field_names() -> dict[tuple[str, str], str]:
+    return {(owner, name): stored for owner, stored, name in read_rows("stored_field_names.txt")}
+
+
+def stored_field_name(owner: type, name: str) -> str:
+    """Return the spelling by which snapshots and recordings name an attribute of ``owner``."""
+    return _stored_field_names().get((owner.__name__, name), name)

@@ -4,7 +4,8 @@ The values are stored, signed or streamed, so their spelling never changes. Tran
 they are shown to people. A value without a label is shown unchanged.
 """
 
-from engine.stream.state import PROBE_SOURCE, UNVERIFIED_STATUS, TimelineEntry
+from engine.core.types import PROBE_SOURCE
+from engine.stream.state import UNVERIFIED_STATUS, TimelineEntry
 
 PHASE_NO_CONTACT = "not heard"
 """The streamed phase of an agent that has sent no heartbeat."""

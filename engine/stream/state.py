@@ -16,8 +16,6 @@ import msgspec
 from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.findings import ShownFinding, statement_of
 
-PROBE_SOURCE = "promise to users"
-"""Key of the synthetic probe in ``ScreenState.sources``. It is present only if a probe is configured."""
 UNVERIFIED_STATUS = "recovery not verified"
 """What people see instead of the stored status of an incident that closed without evidence."""
 CHECK_SOURCE_PREFIX = "check "
@@ -398,14 +396,6 @@ class DeployRow(StreamRow, frozen=True):
     """Number of the run that a manual rollback would restore, or 0 if no run was ever good."""
     drifted: bool | None = None
     """Whether the environment has drifted from what was deployed. Null if not checked or not reported."""
-
-
-class DropReason(StrEnum):
-    """Why a source's data was last dropped, if a notice or a hint depends on it."""
-
-    OTHER = ""
-    OVERLOAD = "overload"
-    UNKNOWN_SERVICE = "unknown-service"
 
 
 class SourceRow(StreamRow, frozen=True):

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import msgspec
 
 from engine.core.redaction import redact, redact_output
-from engine.stream.state import DropReason
+from engine.core.types import DropReason
 from engine.telemetry.records import Batch
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.unknown_services import UnknownServices

@@ -14,7 +14,7 @@ import msgspec
 
 from engine.consensus.state_machine.operation_sizes import ADDED_FIELDS
 from engine.core.codec import Malformed
-from engine.migrations.tables import current_class_name, stored_class_name
+from engine.migrations.tables import current_class_name, stored_class_name, stored_field_name
 
 _TUPLE, _LIST, _SET, _DICT, _DEQUE, _ENUM, _VALUE, _STATE, _NAMED = range(9)
 _PLAIN = frozenset({type(None), bool, int, str, bytes, float})
@@ -113,7 +113,8 @@ def _name_of(kind: type) -> str:
 def _fields_of(kind: type) -> tuple[str, ...]:
     """Return a type's fields as first released, so that an added field changes no signed digest."""
     fields = getattr(kind, "__struct_fields__", getattr(kind, "_fields", ()))
-    return tuple(it for it in fields if it not in ADDED_FIELDS.get(kind, ()))
+    added = ADDED_FIELDS.get(kind, ())
+    return tuple(stored_field_name(kind, it) for it in fields if it not in added)
 
 
 def _resolve_class(name: str, fields: tuple[str, ...]) -> type:

@@ -16,6 +16,7 @@ from engine.consensus.state_machine.machine_state import (
 )
 from engine.core.codec import Malformed
 from engine.core.types import AgentId, StateDigestReported
+from engine.migrations.tables import stored_field_name
 
 _DERIVED_FIELDS = frozenset(
     {"cluster", "constitutions", "changes", "founding", "law", "verifier", "convict"}
@@ -44,15 +45,17 @@ def has_digest_quorum(docket: MachineState, number: int) -> bool:
 
 def export_state(docket: MachineState) -> dict[str, Any]:
     """Return the state machine's fields by name, for a snapshot. Call this only between submissions."""
-    kept = sorted(_names_in(docket, docket.law.catalogue.version))
+    names = sorted(_names_in(docket, docket.law.catalogue.version).items())
     changes = docket.changes
     ordered = (changes.ordered, changes.first, changes.used)
-    return {"changes": ordered, **{name: getattr(docket, name) for name in kept}}
+    return {"changes": ordered, **{stored: getattr(docket, name) for stored, name in names}}
 
 
-def _names_in(docket: MachineState, version: tuple[int, int]) -> frozenset[str]:
+def _names_in(docket: MachineState, version: tuple[int, int]) -> dict[str, str]:
+    """Return the attributes that a snapshot of this format has, by their stored names."""
     later = {name for name, since in LATER_FIELDS.items() if since > version}
-    return frozenset(vars(docket)) - _DERIVED_FIELDS - _TRANSIENT_FIELDS - later
+    names = frozenset(vars(docket)) - _DERIVED_FIELDS - _TRANSIENT_FIELDS - later
+    return {stored_field_name(MachineState, name): name for name in names}
 
 
 def restore_state(
@@ -71,10 +74,11 @@ def restore_state(
         constitutions.append(charter)
     if isinstance(constitutions[-1], EpochConfig):
         law = effective_policy_of(constitutions[-1], docket.founding)
-    if set(standing) != {"changes", *_names_in(docket, law.catalogue.version)}:
+    names = _names_in(docket, law.catalogue.version)
+    if set(standing) != {"changes", *names}:
         # There is no safe default for a field that the snapshot lacks.
         raise Malformed("the state machine has different fields in this release")
     changes.resume(*standing["changes"])
     docket.law, docket.changes, docket.constitutions = law, changes, constitutions
-    for name in standing.keys() - {"changes"}:
-        setattr(docket, name, standing[name])
+    for stored, name in names.items():
+        setattr(docket, name, standing[stored])

@@ -178,6 +178,7 @@ from engine.core.types.repairs import (
     SetParameter,
     TruncatedBlastRadius,
 )
+from engine.core.types.sources import PROBE_SOURCE, DropReason
 from engine.core.types.swarm import (
     AgentCatalogueSupport,
     AgentFormatSupport,
@@ -199,6 +200,7 @@ from engine.core.types.workloads import (
 __all__ = [
     "MAX_ITEMS",
     "MAX_TEXT",
+    "PROBE_SOURCE",
     "SEVERITIES",
     "ActedWhilePartitioned",
     "Action",
@@ -238,6 +240,7 @@ __all__ = [
     "DeviceEnrolled",
     "Digest",
     "DrainReplica",
+    "DropReason",
     "EndSession",
     "EnrolledRole",
     "EntryTime",

@@ -14,10 +14,10 @@ from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.legacy_text import limitation_in
 from engine.core.limitation import Limitation
-from engine.core.types import InstanceId, RestartService, ServiceName
+from engine.core.types import DropReason, InstanceId, RestartService, ServiceName
 from engine.remediation.resources.bindings import Binding, supports
 from engine.stream.labels import source_label
-from engine.stream.state import CHECK_SOURCE_PREFIX, DropReason, Health, ServiceRow, SourceRow
+from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ServiceRow, SourceRow
 from engine.telemetry.shedding import OVERLOAD_MESSAGE
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister, SourceState

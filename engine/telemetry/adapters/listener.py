@@ -21,7 +21,7 @@ from aiohttp.http import HttpProcessingError
 from engine.core.clock import Clock
 from engine.core.net.access import ListenConfig
 from engine.core.process.scheduler import next_tick
-from engine.stream.state import DropReason
+from engine.core.types import DropReason
 from engine.telemetry.adapters import otlp
 from engine.telemetry.adapters.api_request import (
     API_PREFIX,

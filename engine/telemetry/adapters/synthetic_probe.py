@@ -20,9 +20,9 @@ from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io import bounded_json
+from engine.core.types import PROBE_SOURCE
 from engine.host.effects import RequestTest
 from engine.host.local import HOST
-from engine.stream.state import PROBE_SOURCE
 from engine.telemetry.adapters.health_probe import CheckResponse, CheckRunner, UrlCheck, probe
 from engine.telemetry.adapters.health_tls import Trust
 from engine.telemetry.adapters.prometheus_api import headers_of, read_limited_body

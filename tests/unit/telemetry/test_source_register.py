@@ -2,8 +2,9 @@
 
 from pathlib import Path
 
+from engine.core.types import DropReason
 from engine.incidents.views.coverage import silent_sources, source_rows
-from engine.stream.state import DropReason, Health
+from engine.stream.state import Health
 from engine.telemetry.adapters.log_lines import LogFormat
 from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
 from engine.telemetry.logs import Tail
