@@ -72,7 +72,6 @@ from engine.core.types import (
     AgentRole,
     Anomaly,
     AttributeReported,
-    CauseIdentified,
     CertificateSigned,
     FactsRecorded,
     IncidentCorroborated,
@@ -311,8 +310,6 @@ class AgentPlanner:
     def _rate(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield the severity of a confirmed incident, if it is higher than the agreed one."""
         council = self._council
-        if not council.law.catalogue.allows(SeverityAssessed):
-            return
         handling = council.handling_of(incident.key)
         if handling.assessed_severity == 1 or not council.says_enough(incident.witnesses):
             return
@@ -343,21 +340,19 @@ class AgentPlanner:
         With that in the ledger, this agent still knows what must recover after it restarts.
         """
         seen = self._seen.get(incident.key)
-        if self._council.law.fold < SymptomSourcesCited.SINCE or seen is None:
+        if seen is None:
             return
         if self.agent not in incident.witnesses or not self._once("cited", incident.key):
             return
         sources = sources_of(self._window, seen)
-        if self._council.law.catalogue.allows(CauseIdentified):
-            sources = (*sources, *self._findings.sources_of(incident))[:MAX_ITEMS]
+        sources = (*sources, *self._findings.sources_of(incident))[:MAX_ITEMS]
         self._said.update(("cited", incident.key, it.digest.hex()) for it in sources)
         if sources:
             yield SymptomSourcesCited(incident.key, sources)
 
     def _cite_later_sites(self, incident: IncidentLifecycleState) -> Iterator[Operation]:
         """Cite the sites and jobs that have joined the incident, so that notifications name them."""
-        is_early = incident.status.is_automatic and not causes_of(incident)
-        if is_early or not self._council.law.catalogue.allows(CauseIdentified):
+        if incident.status.is_automatic and not causes_of(incident):
             return
         cited = cited_by(self.agent, incident, self._council)
         new = [it for it in self._findings.unrecorded_sites(incident) if it not in cited]
@@ -374,16 +369,13 @@ class AgentPlanner:
         if cause is None or cause.finding.is_critical or self.agent not in incident.witnesses:
             return
         found = cause.finding
-        if self._council.law.catalogue.allows(CauseIdentified) and self._once(
-            "cited", incident.key, found.digest.hex()
-        ):
+        if self._once("cited", incident.key, found.digest.hex()):
             source = SymptomSource(SourceKind.CHECK, found.service, found.digest)
             yield SymptomSourcesCited(incident.key, (source,))
 
     def _identify_cause(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield the cause that direct evidence confirms, in any status of the incident."""
-        is_claim = incident.status is IncidentStatus.CLAIMED
-        if is_claim or not self._council.law.catalogue.allows(CauseIdentified):
+        if incident.status is IncidentStatus.CLAIMED:
             return
         cause = self._findings.identified_cause(incident, now.unix_ms)
         known = self._council.causes.get(incident.key)
@@ -400,7 +392,7 @@ class AgentPlanner:
     def _report_expired(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Report that a finding has expired: no check has cleared it, but it no longer keeps the incident open."""
         expired = self._findings.expired.get(incident.key)
-        if expired and self._council.law.fold >= FactsRecorded.SINCE:
+        if expired:
             facts = tuple(RecordedFact("check", it.recorded.check) for it in expired[:MAX_ITEMS])
             yield FactsRecorded("check-unavailable", now.unix_ms, incident.key, facts)
 
@@ -412,7 +404,7 @@ class AgentPlanner:
         Nothing failed, so this does not count as a repair attempt.
         """
         live = incident.attempt.live
-        if live is None or self._council.law.fold < PlanOutdated.SINCE:
+        if live is None:
             return
         # An agent that started after the freeze only sees that the plan arrived already expired.
         came_late = self._stopwatch.entered(incident, now).unix_ms >= live.plan.not_after_ms
@@ -485,8 +477,6 @@ class AgentPlanner:
         self, incident: IncidentLifecycleState, since_ms: int, now: Now, *, has_ended: bool
     ) -> AttributeReported | None:
         """Return a report of whether evidence of a recovery is missing, unless the ledger has it."""
-        if not self._council.law.catalogue.allows(AttributeReported):
-            return None
         value: tuple[str, ...] = ()
         if not has_ended and self._endings.is_postponed(incident, now.unix_ms):
             value = (RecoveryStatus.POSTPONED.value,)
@@ -502,8 +492,6 @@ class AgentPlanner:
 
     def _withdraw_recovery(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Cite what fails again, so that recovery reports from different times do not add up."""
-        if not self._council.law.catalogue.allows(CauseIdentified):
-            return
         if self._council.declaration_of(incident.key) is not None:
             return
         first = {it.signal for it in incident.anomalies}
@@ -517,10 +505,7 @@ class AgentPlanner:
 
     def _had_gone(self, incident: IncidentLifecycleState, now: Now) -> bool:
         """Check whether the failure ended before the fix, which means that the fix did not help."""
-        if (
-            incident.status is not IncidentStatus.ACTED
-            or self._council.law.fold < RecoveryPrecededAction.SINCE
-        ):
+        if incident.status is not IncidentStatus.ACTED:
             return False
         begun_ms = self._stopwatch.certified_ms(incident, now)
         live = incident.attempt.live

@@ -43,7 +43,6 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.diagnosis.model import WaitReason
-from engine.diagnosis.resource_kinds import known_evidence, known_hypotheses
 from engine.symptoms.probe_evidence import (
     has_yet_to_probe,
 )
@@ -123,7 +122,7 @@ class ProposalHandler:
         self, incident: IncidentLifecycleState, choice: FixChoice, now: Now
     ) -> Iterator[Operation]:
         """Yield why this agent withholds its plan, so that the escalation can give the reason."""
-        if choice.withheld is None or not self._machine.law.catalogue.allows(AttributeReported):
+        if choice.withheld is None:
             return
         ids = obstacle_ids(choice.withheld, self._machine, self._window, now.unix_ms)
         value = (str(incident.attempt.number), *ids)
@@ -167,8 +166,7 @@ class ProposalHandler:
         if self._once("proposed", incident.key, str(incident.attempt.number)):
             # Stay below the maximum lifetime, because the signers' clocks may be behind this one.
             not_after_ms = now.unix_ms + plan_ttl_ms(plan, self._machine, incident) * 9 // 10
-            (stated,) = known_hypotheses([plan.hypothesis], self._machine.law.fold)
-            lasting = msgspec.structs.replace(plan, hypothesis=stated, not_after_ms=not_after_ms)
+            lasting = msgspec.structs.replace(plan, not_after_ms=not_after_ms)
             yield PlanProposed(incident.key, incident.attempt.number, lasting)
 
     def _view(self, incident: IncidentLifecycleState, now: Now) -> IncidentView:
@@ -202,13 +200,12 @@ class ProposalHandler:
     ) -> tuple[Operation | None, str]:
         """Return this agent's assessment of a plan, or None to wait for more evidence.
 
-        Also return the reason, if the ledger's format can store it.
+        Also return the reason.
         An agent neither rejects nor abstains before it has probed the suspect since the incident began.
         """
         view, request = self._view(incident, now), self._machine.current_request(incident)
         if reason := plan_obstacle(proposal.plan, self._machine, self._window, now.unix_ms):
             judgement = PlanJudgement(AssessmentVerdict.REJECT, 0)
-            reason = reason if request is not None or self._machine.keeps("follow_ups") else ""
         elif request is not None:
             judgement, reason = assess_request(self.role, request, view)
         else:
@@ -222,7 +219,7 @@ class ProposalHandler:
                 view.cause,
                 view.decision,
             )
-            reason = judgement.reason if self._machine.keeps("follow_ups") else ""
+            reason = judgement.reason
         patience_ms = self._machine.rules.patience.assess_ms // 2 + vote_delay_ms(
             proposal.plan, self._window
         )
@@ -239,7 +236,7 @@ class ProposalHandler:
             proposal.digest,
             judgement.verdict,
             judgement.score_permille,
-            known_evidence(judgement.evidence, self._machine.law.fold),
+            judgement.evidence,
         ), reason
 
     def vote_delay_ms(self, incident: IncidentLifecycleState) -> int:
@@ -266,8 +263,6 @@ class ProposalHandler:
 
     def find_outdated(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield ``PlanOutdated`` for each pending plan that can no longer be executed."""
-        if self._machine.law.fold < PlanOutdated.SINCE:
-            return
         for proposal in incident.attempt.proposals.values():
             is_due = not proposal.refused and self._is_outdated(proposal.plan, incident, now)
             if is_due and self._once("outdated", incident.key, proposal.digest.hex()):

@@ -18,8 +18,6 @@ from engine.core.types import (
     Figure,
 )
 
-RISKS_FORMAT = 5
-"""The first ledger format that stores the risks of an undo."""
 SHORT_ID_CHARS = 8
 ROUTE_DIGEST_CHARS = 16
 MAX_REPORTED_CHANGES = 192
@@ -27,20 +25,13 @@ MAX_UNREADABLE = 64
 """These two limits keep a machine's report well within one message on the bus."""
 
 
-def record_in_format(record: ChangeObserved, ledger_format: int) -> ChangeObserved:
-    """Return ``record`` without the fields that a ledger of the given format cannot store."""
-    if ledger_format >= RISKS_FORMAT or not record.undo_risks:
-        return record
-    return msgspec.structs.replace(record, undo_risks=())
-
-
 def change_id(record: ChangeObserved | ChangeDeclared) -> Digest:
     """Return the id by which the ledger and the change log refer to a change.
 
-    The id leaves out the risks, so that it is the same in a ledger whose format cannot store them.
+    The id leaves out the risks, which ledgers before format 5 do not store.
     """
-    if isinstance(record, ChangeObserved):
-        record = record_in_format(record, RISKS_FORMAT - 1)
+    if isinstance(record, ChangeObserved) and record.undo_risks:
+        record = msgspec.structs.replace(record, undo_risks=())
     return digest_of("change", encode(record))
 
 

@@ -22,10 +22,9 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
-from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.epoch_changes import MAX_DEVICES
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus, DeviceLinkRequest
-from engine.core.codec import Malformed, decode
+from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.net.access import MAX_NAME
 from engine.core.paths import DataPaths
@@ -95,13 +94,8 @@ def choose_device_name(status: ClusterConfigStatus, operator: AuthorId, wanted: 
     """Return the name of the operator's new device, after checking that the ledger can enrol it.
 
     Raises:
-        CommandError: The ledger is too old, the operator has too many devices, or the name is taken.
+        CommandError: The operator has too many devices, or the name is taken.
     """
-    if not status.catalogue or not decode(status.catalogue, Catalogue).allows(DeviceEnrolled):
-        raise CommandError(
-            "this instance uses an older ledger format that does not support devices. "
-            f"First run: {COMMAND} admin upgrade"
-        )
     own = sorted(name for name, it in status.devices.items() if it.operator == operator)
     if len(own) >= MAX_DEVICES:
         raise CommandError(

@@ -12,7 +12,6 @@ from engine.cli.submit import (
     submit_and_wait,
     wait_for_next_epoch,
 )
-from engine.consensus.cluster.catalogues import decode_catalogue
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
@@ -60,8 +59,6 @@ def run(args: argparse.Namespace) -> int:
 async def _authorize(paths: DataPaths, name: AuthorId, chosen: Path | None) -> None:
     client = OperatorClient(paths)
     status = await fetch_config_status(client)
-    if not status.catalogue or not decode_catalogue(status.catalogue).allows(ClientAuthorized):
-        raise CommandError(f"API clients need ledger format 4.3. Run: {COMMAND} admin upgrade")
     require_role(status, client.operator.name, OperatorRole.GOVERN)
     if name in status.clients:
         raise CommandError(

@@ -569,7 +569,7 @@ COMMANDS = (
         "admin upgrade",
         "upgrade an instance from an older release to the newest data format",
         "engine.cli.upgrade",
-        ("admin upgrade", "admin upgrade DIR", "admin upgrade DIR --cancel"),
+        ("admin upgrade", "admin upgrade DIR", "admin upgrade --connect ENGINE"),
     ),
     Command(
         "admin verify",

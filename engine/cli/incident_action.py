@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from engine.cli import CommandError
 from engine.cli.change_client import POLL_INTERVAL_S, Progress
 from engine.cli.engine_selection import add_engine_arguments, select_engine
-from engine.cli.incident_client import IncidentClient, find_open_incident, require_manual_commands
+from engine.cli.incident_client import IncidentClient, find_open_incident
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.prompts import TerminalPrompter
@@ -18,7 +18,7 @@ from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.certificate import plan_digest
 from engine.core.codec import decode
 from engine.core.installation import COMMAND
-from engine.core.types import IncidentKey, ManualResolution, PlanRequested, RemediationPlan
+from engine.core.types import IncidentKey, PlanRequested, RemediationPlan
 from engine.incidents.control_status import ControlStatus
 from engine.incidents.postmortem.escaping import plain
 from engine.stream.queries import OfferedAction
@@ -84,7 +84,6 @@ def run(args: argparse.Namespace) -> int:
 async def request_action(client: IncidentClient, args: argparse.Namespace) -> int:
     """Show the selected action, ask for confirmation, request the action and return the exit code."""
     before = await client.status(args.service)
-    require_manual_commands(before)
     if not before.actions:
         raise CommandError(plain(f"no action is possible: {before.no_actions_reason}"))
     if not args.words:
@@ -101,7 +100,7 @@ async def request_action(client: IncidentClient, args: argparse.Namespace) -> in
     await client.submit(lambda it: PlanRequested(it, key, plan))
     progress, after = await _wait(client, plan, args.timeout)
     print(plain(f"Incident {progress.incident}: {progress.message}."))
-    await _finish(client, progress, before, after)
+    _print_how_to_resolve(progress, after)
     return 0 if progress.stage is RequestStage.HEALTHY else NOT_DONE
 
 
@@ -122,19 +121,10 @@ async def _wait(
         await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def _finish(
-    client: IncidentClient, progress: RequestProgress, before: ControlStatus, after: ControlStatus
-) -> None:
-    """Say how to resolve the action's incident if it is still open, or resolve it on format 4.3."""
-    incident = next((it for it in after.incidents if it.key == progress.incident), None)
-    if incident is None or not incident.is_for_action:
-        return
-    is_new = all(it.key != incident.key for it in before.incidents)
-    is_over = progress.stage is RequestStage.HEALTHY and not incident.is_confirmed
-    if is_new and is_over and not after.closes_actions:
-        await client.close(incident, ManualResolution.MENDED, "")
-        print("Resolved the incident, which was declared to record the action.")
-    else:
+def _print_how_to_resolve(progress: RequestProgress, status: ControlStatus) -> None:
+    """Print how to resolve the action's incident if it is still open."""
+    incident = next((it for it in status.incidents if it.key == progress.incident), None)
+    if incident is not None and incident.is_for_action:
         print(
             "Until the incident is resolved, every fix for it needs approval. To resolve it, run: "
             f"{COMMAND} incident resolve {incident.key.rpartition('#')[2]}"

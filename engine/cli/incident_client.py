@@ -7,11 +7,10 @@ from engine.cli.change_client import SUBMIT_TIMEOUT_S
 from engine.cli.operator_client import OperatorClient
 from engine.cli.submit import OperationFactory, resolve_service, submit_and_wait
 from engine.consensus.cluster.operator_requests import IncidentStatusRequest
-from engine.core.installation import COMMAND
 from engine.core.types import IncidentClosedManually, ManualResolution
 from engine.incidents.control_status import ControlStatus, OpenIncident
 
-__all__ = ["IncidentClient", "find_open_incident", "require_manual_commands"]
+__all__ = ["IncidentClient", "find_open_incident"]
 
 
 class IncidentClient:
@@ -66,9 +65,3 @@ def find_open_incident(status: ControlStatus, wanted: str) -> OpenIncident:
     raise CommandError(
         f"incident {wanted!r} is not open. The open incidents are: {known}", exit_code=2
     )
-
-
-def require_manual_commands(status: ControlStatus) -> None:
-    """Raise ``CommandError`` if the ledger has no declarations, severities or requested plans."""
-    if not status.has_manual_commands:
-        raise CommandError(f"this command needs ledger format 4.3. Run: {COMMAND} admin upgrade")

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
-from engine.cli.incident_client import IncidentClient, find_open_incident, require_manual_commands
+from engine.cli.incident_client import IncidentClient, find_open_incident
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.service_argument import service_argument
 from engine.core.installation import COMMAND
@@ -128,7 +128,6 @@ def run(args: argparse.Namespace) -> int:
 
 async def _declare(client: IncidentClient, args: argparse.Namespace) -> str:
     status = await client.status()
-    require_manual_commands(status)
     subject = args.service or status.subjects[0]
     subject = subject if subject in status.subjects else await client.entry_for(subject)
     if subject not in status.subjects:
@@ -147,7 +146,6 @@ async def _declare(client: IncidentClient, args: argparse.Namespace) -> str:
 
 async def _set_severity(client: IncidentClient, args: argparse.Namespace) -> str:
     status = await client.status()
-    require_manual_commands(status)
     key = find_open_incident(status, args.incident).key
     await client.submit(lambda it: SeveritySet(it, key, args.severity))
     return f"Incident {key} is now SEV{args.severity}."

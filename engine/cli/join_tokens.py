@@ -133,11 +133,6 @@ async def create_token(where: DataPaths | RemoteEngine, args: argparse.Namespace
         raise CommandError(f"--expires: {args.expires} s is not between 1m and 90d", exit_code=2)
     asking = OperatorClient(where)
     standing = await fetch_config_status(asking)
-    if standing.fold < JoinTokenCreated.SINCE:
-        raise CommandError(
-            f"join tokens need ledger format {JoinTokenCreated.SINCE}, but this instance "
-            f"uses format {standing.fold}. First run: {COMMAND} admin upgrade"
-        )
     require_role(standing, asking.operator.name, OperatorRole.GOVERN)
     if name in standing.join_tokens:
         raise CommandError(

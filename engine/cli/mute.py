@@ -14,8 +14,7 @@ from engine.cli.engine_state import read_state
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import TIMEOUT_S, parse_duration_argument
 from engine.cli.service_argument import print_selection, service_argument
-from engine.cli.submit import fetch_config_status, submit_and_wait
-from engine.consensus.cluster.catalogues import decode_catalogue
+from engine.cli.submit import submit_and_wait
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.redaction import printable
@@ -171,16 +170,8 @@ def _print(rows: list[MuteRow], state: ScreenState, *, as_json: bool) -> None:
     print(printable("\n".join(lines)) or "Nothing is muted, and there are no known problems.")
 
 
-async def _muting_client(where: DataPaths | RemoteEngine) -> OperatorClient:
-    client = OperatorClient(where)
-    catalogue = (await fetch_config_status(client)).catalogue
-    if not catalogue or not decode_catalogue(catalogue).allows(MuteStarted):
-        raise CommandError(f"mutes need ledger format 5.1. Run: {COMMAND} admin upgrade")
-    return client
-
-
 async def _accept(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
-    client, state = await _muting_client(where), await _state(where)
+    client, state = OperatorClient(where), await _state(where)
     kinds = (MuteKind.SITE, MuteKind.SERVICE)
     targets = {key: it for key, it in state.mute_targets.items() if it.kind in kinds}
     row = _select(args.target, state, targets, "a site or a service")
@@ -198,7 +189,7 @@ async def _accept(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
 
 
 async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
-    client, state = await _muting_client(where), await _state(where)
+    client, state = OperatorClient(where), await _state(where)
     row = _select(args.target, state, state.mute_targets, "a site, a service or a warning id")
     if row.needs_duration and not args.duration_s:
         raise CommandError("this warning can only be muted for a time. Add --for", exit_code=2)

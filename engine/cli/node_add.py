@@ -73,10 +73,6 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
     """
     name, asking = AuthorId(args.name), OperatorClient(paths)
     standing = await fetch_config_status(asking)
-    if standing.fold < MemberEnrolled.SINCE:
-        raise CommandError(
-            f"this instance uses an older ledger format. First run: {COMMAND} admin upgrade"
-        )
     if name in standing.posts:
         await _add_new_services(paths, asking, standing, name, args.may)
         if getattr(args, "bus", False):

@@ -192,11 +192,6 @@ async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
     name, duty = AuthorId(args.name), args.duty
     asking, once = OperatorClient(where), _OneTimeKey()
     standing = await fetch_config_status(asking)
-    if standing.fold < OperatorInvited.SINCE or not standing.people:  # Older log or engine.
-        raise CommandError(
-            "this instance uses an older ledger format that does not support "
-            f"invitations. First run: {COMMAND} admin upgrade"
-        )
     if name in standing.people:
         raise CommandError(
             f"{name} already has a key and may "

@@ -7,7 +7,6 @@ from functools import partial
 from engine.cli import CommandError
 from engine.cli.operator_client import OperatorClient
 from engine.cli.submit import fetch_config_status, role_name, submit_and_wait, wait_for_next_epoch
-from engine.consensus.cluster.key_holders import KeyIssuer
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.installation import COMMAND
 from engine.core.rejections import Rejection, is_rejection
@@ -74,9 +73,6 @@ async def revoke_operator(
     if was_admin:
         ordered = await _void_unattributed(asking, before, unattributed) or ordered
     after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
-    # Before format 4, the revoked key could invite until its epoch ended.
-    if was_admin and (ordered_late := await _void_unattributed(asking, after, unattributed)):
-        after = await wait_for_next_epoch(asking, ordered_late, _print_line, TIMEOUT_S)
     _print_line(f"{name}: the key is revoked, and its console and window sessions are closed")
     _print_line(
         f"personal links in the name {name} are revoked. For links under another name or a mail "
@@ -175,5 +171,3 @@ def _report(
     if before.people.get(name) is OperatorRole.GOVERN and unknown:
         listed = ", ".join(f"{it} ({role_name(after.people[it])})" for it in unknown)
         yield f"no inviter is recorded for these operators, so check that you know them: {listed}"
-    if before.people.get(name) is OperatorRole.GOVERN and after.fold < KeyIssuer.SINCE:
-        yield f"to record the issuer of each invitation from now on, run: {COMMAND} admin upgrade"

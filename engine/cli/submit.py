@@ -11,6 +11,7 @@ from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.operator_client import POLL_INTERVAL_S, RESUBMIT_AFTER_S, OperatorClient
 from engine.cli.service_argument import selected_entry
+from engine.consensus.cluster.catalogues import RELEASED, Catalogue, decode_catalogue
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
 from engine.consensus.cluster.fleet_manifest import MAX_FLEET_BYTES, Manifest
 from engine.consensus.cluster.operator_requests import (
@@ -25,6 +26,7 @@ from engine.core.paths import DataPaths
 from engine.core.rejections import Rejection, is_rejection
 from engine.core.types import (
     AuthorId,
+    CatalogueUpgraded,
     ChangeDeclared,
     CommandId,
     FleetEdited,
@@ -41,6 +43,7 @@ from engine.summary.names import command_name
 __all__ = [
     "PROGRESS_INTERVAL_S",
     "OperationFactory",
+    "catalogue_in",
     "fetch_config_status",
     "fleet_change",
     "is_postponed",
@@ -107,11 +110,9 @@ def _require_node_right(standing: ClusterConfigStatus, node: str, operation: Ope
 def fleet_change(standing: ClusterConfigStatus, wanted: Manifest) -> OperationFactory:
     """Return a function that builds the ledger operation which changes the list of monitored services.
 
-    From ledger format 3 on, the operation holds only the differences between the current list and
-    the new one, so concurrent changes do not overwrite each other.
+    The operation holds only the differences between the current list and the new one, so
+    concurrent changes do not overwrite each other.
     """
-    if standing.fold < FleetEdited.SINCE:
-        return lambda command: FleetReplaced(command, encode(wanted))
     edits = encode(Edits(edits_between(standing.fleet, wanted), standing.founding))
     if len(edits) > MAX_FLEET_BYTES:
         return lambda command: FleetReplaced(
@@ -141,6 +142,29 @@ def require_role(
         )
 
 
+def catalogue_in(status: ClusterConfigStatus) -> Catalogue:
+    """Return the catalogue in effect. The engines of formats 1 to 3 report only the format's number."""
+    if status.catalogue:
+        return decode_catalogue(status.catalogue)
+    return [it for it in RELEASED if it.version == (status.fold, 0)][-1]
+
+
+def _require_permitted(
+    client: OperatorClient, status: ClusterConfigStatus, operation: Operation, *, any_role: bool
+) -> None:
+    """Raise ``CommandError`` if the key, its role or the ledger's format rules out ``operation``."""
+    if client.is_node:
+        # A node is upgraded before its engine, so its commands may go to an older format.
+        _require_node_right(status, own_node(client, status), operation)
+    elif catalogue_in(status).is_outdated and not isinstance(operation, CatalogueUpgraded):
+        raise CommandError(
+            f"this instance still uses ledger format {catalogue_in(status).label}. First run: "
+            f"{COMMAND} admin upgrade"
+        )
+    role = None if any_role else required_operator_role(operation)
+    require_role(status, client.operator.name, role)
+
+
 def is_postponed(objection: str) -> bool:
     """Check whether the reason for a command's rejection is temporary, so it can be retried later."""
     return is_rejection(objection, *_POSTPONED)
@@ -160,13 +184,7 @@ async def submit_and_wait(
     """
     # A remote client learns from this response which epoch to sign for.
     standing = await fetch_config_status(asking)
-    if asking.is_node:
-        _require_node_right(standing, own_node(asking, standing), make(CommandId("")))
-    require_role(
-        standing,
-        asking.operator.name,
-        None if any_role else required_operator_role(make(CommandId(""))),
-    )
+    _require_permitted(asking, standing, make(CommandId("")), any_role=any_role)
     deadline, said, commands = time.monotonic() + within_s, -RESUBMIT_AFTER_S, list[str]()
     full_epochs: set[int | None] = set()
     while True:

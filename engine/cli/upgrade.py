@@ -1,50 +1,59 @@
 """``admin upgrade``: upgrades an instance to the newest ledger format.
 
-A new release continues an existing ledger under its existing rules, so the release can be tried
-first. Until the upgrade takes effect, the older release can still run on the same data directory.
+An instance runs this command by itself when it starts with an older format
+(``engine.server.format_upgrade``). Run by hand, it also restarts the processes with this release.
 """
 
 import argparse
 import asyncio
 import time
-from collections.abc import Set
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from engine.cli import CommandError
 from engine.cli.component import find_instance
+from engine.cli.engine_selection import select_engine
 from engine.cli.engine_state import read_state
 from engine.cli.install_systemd import restart_units
 from engine.cli.installed_units import installed_units
 from engine.cli.operator_client import POLL_INTERVAL_S, OperatorClient, run_engine_request
 from engine.cli.renamed_arguments import add_renamed_flag
-from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.cli.submit import (
+    catalogue_in,
+    fetch_config_status,
+    submit_and_wait,
+    wait_for_next_epoch,
+)
 from engine.config.loader import read_settings
-from engine.consensus.cluster.catalogues import NEWEST, RELEASED, decode_catalogue
+from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.genesis import ACTUATOR
-from engine.consensus.cluster.operator_requests import SwitchReleaseRequest
-from engine.core.codec import encode
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus, SwitchReleaseRequest
+from engine.core.codec import Malformed, encode
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.release import release_on_disk, version_running
-from engine.core.types import AuthorId, CatalogueUpgraded, CommandId
+from engine.core.rejections import Rejection, is_rejection
+from engine.core.signing import KeyFileError
+from engine.core.types import CatalogueUpgraded
 from engine.server.actuator.actuator_status import (
     actuator_problem,
     read_actuator_status,
     wait_for_actuator,
 )
+from engine.server.format_upgrade import back_up_once, stored_catalogue
 from engine.server.nodes.reports import ENGINE
 from engine.stream.local_instances import EngineLocator
+from engine.stream.remote import RemoteEngine
 
 __all__ = ["add_arguments", "run"]
 
 TIMEOUT_S = 90.0
-VERSION_REPORT_TIMEOUT_S = 20.0
-"""Time to wait for the nodes, which report their versions every few seconds."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
+    which = parser.add_mutually_exclusive_group()
+    which.add_argument(
         "folder",
         nargs="?",
         type=Path,
@@ -54,17 +63,24 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "newest running instance)"
         ),
     )
-    add_renamed_flag(
-        parser,
-        "--cancel",
-        dest="back",
-        action="store_true",
-        help="cancel an upgrade that was requested but has not taken effect yet",
+    which.add_argument(
+        "--connect",
+        default="",
+        metavar="ENGINE",
+        help="sign the upgrade of an instance on another machine, which already runs this release",
     )
     parser.add_argument(
         "--force",
         action="store_true",
-        help="upgrade even if a node or the actuator is unreachable or runs an older release",
+        help=(
+            "upgrade even if no backup can be written, or if a node or the actuator is "
+            "unreachable or runs an older release"
+        ),
+    )
+    parser.add_argument(
+        "--no-restart",
+        action="store_true",
+        help="only switch the ledger's format, because the processes already run this release",
     )
     add_renamed_flag(
         parser,
@@ -78,62 +94,111 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Request the upgrade to the newest ledger format, and wait until it takes effect.
+    """Back up the instance, restart it with this release, and switch it to the newest ledger format.
 
     Raises:
-        CommandError: The engine does not respond, or the state machine rejects the upgrade.
+        CommandError: The backup fails, the engine does not respond, or the agents reject the upgrade.
     """
-    paths = find_instance(args.folder)
-    run_engine_request(
-        lambda: _upgrade(paths, back=args.back, force=args.force, within_s=args.within)
-    )
+    if args.connect:
+        where = select_engine(argparse.Namespace(connect=args.connect, run_dir=None))
+    else:  # Unlike other commands, this one never selects a remote engine by default.
+        where = find_instance(args.folder)
+    if isinstance(where, RemoteEngine):
+        run_engine_request(lambda: _upgrade_remote(where, args.within, force=args.force))
+    else:
+        restart = not args.no_restart
+        run_engine_request(
+            lambda: _upgrade_local(where, args.within, force=args.force, restart=restart)
+        )
     return 0
 
 
-async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float) -> None:
-    asking = OperatorClient(paths)
-    if not back:
-        await _restart_installed_units(paths, asking, within_s)
-        await _restart_with_this_release(asking, within_s)
-    before = await fetch_config_status(asking)
-    if not back and not force:
-        await _require_current_actuator(paths, before.epoch, within_s, "The format is unchanged")
-    # An engine of an older release does not report its action catalogue.
-    named = [before.catalogue] if before.catalogue else []
-    now = [decode_catalogue(it) for it in named] or [
-        it for it in RELEASED if it.version == (before.fold, 0)
-    ]
-    wanted = now[-1] if back else NEWEST
-    if now[-1].digest == wanted.digest and not (back and before.boundary):
+async def _upgrade_local(paths: DataPaths, timeout_s: float, *, force: bool, restart: bool) -> None:
+    if (catalogue := stored_catalogue(paths)).is_outdated:
+        if restart and not force:
+            await _require_current_nodes(paths)
+        _back_up(paths, catalogue, force=force)
+    try:
+        client = OperatorClient(paths)
+    except KeyFileError as error:
+        raise CommandError(
+            f"{str(error).rstrip('.')}. An admin must sign the upgrade. If the admin's key is on "
+            f"another machine, run there: {COMMAND} admin upgrade --connect ENGINE"
+        ) from None
+    if restart:
+        await _restart_installed_units(paths, client, timeout_s)
+        await _restart_with_this_release(client, timeout_s)
+    else:
+        await _wait_for_engine(client, timeout_s)
+    status = await _switch_format(client, timeout_s)
+    if not force:
+        await _require_current_actuator(paths, status.epoch, timeout_s)
+
+
+async def _upgrade_remote(engine: RemoteEngine, timeout_s: float, *, force: bool) -> None:
+    client = OperatorClient(engine)
+    status = await fetch_config_status(client)
+    if catalogue_in(status).is_outdated and not status.has_upgrade_backup and not force:
+        raise CommandError(
+            "the engine has no backup from before the upgrade, so the format is unchanged. Start "
+            "it with this release, and see its log. If its agents run on separate machines, it "
+            "takes no backup: add --force"
+        )
+    await _switch_format(client, timeout_s)
+
+
+def _back_up(paths: DataPaths, catalogue: Catalogue, *, force: bool) -> None:
+    try:
+        backup = back_up_once(paths, catalogue, time.time_ns() // 1_000_000)
+    except (Malformed, OSError) as error:
+        if not force:
+            raise CommandError(
+                f"the ledger keeps format {catalogue.label}, because its backup failed: "
+                f"{str(error).rstrip('.')}. To upgrade without a backup, run: "
+                f"{COMMAND} admin upgrade --force"
+            ) from None
+        print(f"upgrading without a backup: {error}", flush=True)
+    else:
+        print(f"the backup of format {catalogue.label} is {backup}", flush=True)
+
+
+async def _switch_format(client: OperatorClient, timeout_s: float) -> ClusterConfigStatus:
+    """Submit the newest catalogue, and return the status once it is in effect.
+
+    The same upgrade may already be pending, from an interrupted attempt or from the instance itself.
+    """
+    status = await fetch_config_status(client)
+    if catalogue_in(status) == NEWEST:
         print(
-            f"this instance already uses format {wanted.label}, the newest that this release "
+            f"this instance already uses format {NEWEST.label}, the newest that this release "
             "supports"
         )
-        return
+        return status
+    await _require_current_agents(client, timeout_s)
+    upgrade = partial(CatalogueUpgraded, catalogue=encode(NEWEST))
+    while catalogue_in(status) != NEWEST:
+        if not status.boundary:
+            try:
+                status = await submit_and_wait(client, upgrade, timeout_s)
+            except CommandError as error:
+                if not is_rejection(str(error), Rejection.ALREADY_PENDING):
+                    raise
+        status = await wait_for_next_epoch(client, status, partial(print, flush=True), timeout_s)
+    print(f"format {NEWEST.label} is in effect from epoch {status.epoch}", flush=True)
+    return status
 
-    if not back:
-        await _require_current_agents(asking, within_s)
-    if not back and not force:
-        await _require_current_nodes(paths, before.posts.keys() - {ENGINE}, within_s)
 
-    def order(command: CommandId) -> CatalogueUpgraded:
-        return CatalogueUpgraded(command, encode(wanted))
-
-    ordered = await submit_and_wait(asking, order, within_s)
-    if back:
-        print(f"upgrade cancelled: this instance keeps format {wanted.label}")
-        return
-    print(
-        f"format {wanted.label} takes effect after ledger entry {ordered.boundary}; until "
-        "then, admin upgrade --cancel cancels the upgrade",
-        flush=True,
-    )
-    after = await wait_for_next_epoch(
-        asking, ordered, lambda line: print(line, flush=True), within_s
-    )
-    print(f"format {wanted.label} is in effect from epoch {after.epoch}")
-    if not force:
-        await _require_current_actuator(paths, after.epoch, within_s, "No fix can run")
+async def _wait_for_engine(client: OperatorClient, timeout_s: float) -> None:
+    deadline = time.monotonic() + timeout_s
+    while True:
+        try:
+            await fetch_config_status(client)
+        except CommandError:
+            if time.monotonic() >= deadline:
+                raise
+            await asyncio.sleep(POLL_INTERVAL_S)
+        else:
+            return
 
 
 async def _restart_installed_units(
@@ -156,24 +221,17 @@ async def _restart_installed_units(
         read_settings(Path(paths.settings_place.read_text().strip()))
     print("restarting the engine, the agents and the actuator with this release", flush=True)
     restart_units(units, paths)
-    deadline = time.monotonic() + within_s
-    while time.monotonic() < deadline:
-        with suppress(CommandError):
-            await fetch_config_status(asking)
-            break
-        await asyncio.sleep(POLL_INTERVAL_S)
+    await _wait_for_engine(asking, within_s)
     await _require_current_agents(asking, within_s)
 
 
-async def _require_current_actuator(
-    paths: DataPaths, epoch: int, within_s: float, consequence: str
-) -> None:
+async def _require_current_actuator(paths: DataPaths, epoch: int, within_s: float) -> None:
     """Wait until the actuator runs this release in ``epoch``. One on another machine is not checked."""
     if not paths.bus_credential(ACTUATOR).exists():
         return
     if problem := await wait_for_actuator(paths, version_running(), epoch, within_s):
         raise CommandError(
-            f"the actuator {problem}. {consequence}. Restart the actuator's process or container "
+            f"the actuator {problem}. No fix can run. Restart the actuator's process or container "
             "with this release, then repeat this command"
         )
 
@@ -208,34 +266,26 @@ async def _restart_with_this_release(asking: OperatorClient, within_s: float) ->
 
 
 async def _require_current_agents(asking: OperatorClient, within_s: float) -> None:
-    """Wait until every agent reports that it supports the newest ledger format."""
+    """Wait until a quorum of the agents reports that it supports the newest ledger format."""
     deadline = time.monotonic() + within_s
-    while older := (await fetch_config_status(asking)).older:
+    while not (status := await fetch_config_status(asking)).has_upgrade_quorum:
         if time.monotonic() >= deadline:
             raise CommandError(
-                "these agents are down or run an older release that cannot read the new "
-                f"format: {', '.join(older)}. Start them with this release first"
+                "too many agents are down or run an older release that cannot read the new "
+                f"format: {', '.join(status.older) or 'all'}. Start them with this release first"
             )
         await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def _require_current_nodes(paths: DataPaths, nodes: Set[AuthorId], within_s: float) -> None:
-    """Wait until every node reports the engine's software version, and raise ``CommandError`` on timeout.
-
-    A node that is too old for ledger format 4 never reports one.
-    """
-    deadline = time.monotonic() + min(within_s, VERSION_REPORT_TIMEOUT_S)
-    while nodes:
-        state, _ = await read_state(EngineLocator(paths.root))
-        rows = state.nodes.values() if state is not None else ()
-        current = {it.version for it in rows if it.name == ENGINE}
-        nodes = nodes - {AuthorId(it.name) for it in rows if it.version in current}
-        if nodes and time.monotonic() >= deadline:
-            raise CommandError(
-                "these nodes are unreachable or run an older release: "
-                f"{', '.join(sorted(nodes))}. An older release cannot read format "
-                f"{NEWEST.label} and would stop fixing services, so the format is "
-                "unchanged. Install this release there and restart node join, then "
-                "repeat this command. To upgrade anyway, add --force"
-            )
-        await asyncio.sleep(POLL_INTERVAL_S)
+async def _require_current_nodes(paths: DataPaths) -> None:
+    """Raise ``CommandError`` if the running engine lists a node that has not reported this release."""
+    state, _ = await read_state(EngineLocator(paths.root))
+    rows = state.nodes.values() if state is not None else ()
+    nodes = [it.name for it in rows if it.name != ENGINE and it.version != version_running()]
+    if nodes:
+        raise CommandError(
+            f"these nodes are unreachable or run another release: {', '.join(sorted(nodes))}. An "
+            f"older release cannot read format {NEWEST.label} and would stop fixing services, so "
+            "nothing was changed. Install this release there and restart node join, then repeat "
+            "this command. To upgrade anyway, add --force"
+        )

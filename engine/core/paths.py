@@ -391,6 +391,11 @@ class DataPaths:
         return self.actuator / "credentials"
 
     @property
+    def upgrade_backups(self) -> Path:
+        """The directory of the backups that precede upgrades. They contain all keys, like the actuator's files."""
+        return self.actuator / "upgrade-backups"
+
+    @property
     def saved_states(self) -> Path:
         """The actuator's directory with unmasked copies of the services' configuration. It is in no backup."""
         return self.actuator / "saved-states"

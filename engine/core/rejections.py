@@ -13,6 +13,7 @@ class Rejection(StrEnum):
     SIGN_AGAIN = "order it again"
     WRONG_EPOCH = "of another cluster or epoch"
     EPOCH_FULL = "wait for the next epoch"
+    ALREADY_PENDING = "already in effect or pending"
     BUSY = "too many"
     UNSIGNED = "not signed by an operator"
     UNAUTHORIZED = "not authorized"

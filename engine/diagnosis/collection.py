@@ -120,7 +120,7 @@ def collect_evidence(
     relevant = with_dependencies(
         {*outage.services, *possible, *([last_agreed.service] if last_agreed else ())}, manifest
     ).union(*(possible_origins(it, manifest) for it in findings if it.is_cause and it.is_critical))
-    logs_changes = bool(window.changes.reports) and machine.law.catalogue.allows(ChangeObserved)
+    logs_changes = bool(window.changes.reports)
     needed = with_dependencies(initial_services(incident, manifest), manifest)
     cause = machine.causes.get(incident.key)
     confirmed = cause.confirmed.report if cause is not None and cause.confirmed else None

@@ -43,8 +43,7 @@ def weigh_by_history(
     council: IncidentStateMachine,
 ) -> tuple[Hypothesis, ...]:
     """Return ``hypotheses`` reweighted by similar closed incidents, most probable first."""
-    # Ledger format 1 cannot cite an incident as evidence.
-    if council.law.fold == 1 or not council.memory or not hypotheses:
+    if not council.memory or not hypotheses:
         return tuple(hypotheses)
     memory = _IncidentHistory(council.memory, council.manifest)
     likes = [memory.like(it, signals_of(incident)) for it in hypotheses]

@@ -8,7 +8,7 @@ from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.operator_requests import IncidentStatusRequest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.incident_opening import machine_subjects
-from engine.core.types import IncidentKey, MuteOrigin, PlanRequested
+from engine.core.types import IncidentKey, MuteOrigin
 from engine.incidents.views.offered_actions import offered_actions
 from engine.remediation.resources.bindings import Binding
 from engine.stream.queries import OfferedAction
@@ -31,16 +31,12 @@ class OpenIncident(msgspec.Struct, frozen=True):
 class ControlStatus(msgspec.Struct, frozen=True):
     """The engine's reply to an ``IncidentStatusRequest``."""
 
-    has_manual_commands: bool
-    """Whether the ledger's format has declarations, severities and requested plans."""
     subjects: tuple[str, ...]
     """What an incident can be about: first the SLO, then the services and the machines."""
     incidents: tuple[OpenIncident, ...]
     actions: tuple[OfferedAction, ...] = ()
     no_actions_reason: str = ""
     progress: RequestProgress | None = None
-    closes_actions: bool = False
-    """Whether the ledger's format closes the incident of a manual action without a command."""
     false_alarm_mutes: tuple[str, ...] = ()
     """The targets that are muted as the symptoms of false alarms."""
 
@@ -68,7 +64,6 @@ def control_status(
     requests = (it for handling in machine.handling.values() for it in handling.requests)
     wanted = next((it for it in requests if plan_digest(it.plan) == request.plan), None)
     return ControlStatus(
-        has_manual_commands=machine.law.catalogue.allows(PlanRequested),
         subjects=(
             manifest.objective.subject,
             *(it.name for it in manifest.service),
@@ -78,7 +73,6 @@ def control_status(
         actions=actions,
         no_actions_reason=reason,
         progress=request_progress(wanted, machine) if wanted is not None else None,
-        closes_actions=machine.has_revision(4),
         false_alarm_mutes=tuple(
             target for target, it in machine.mutes.items() if it.origin is MuteOrigin.FALSE_ALARM
         ),

@@ -7,7 +7,6 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.signing import Signer
-from engine.core.types import FactsRecorded
 from engine.notify.crash_warnings import CrashWarnings
 from engine.notify.delivery import DeliveryMode, DeliveryOptions
 from engine.notify.engine_status import EngineStatusReport, EscalationAlarm
@@ -248,9 +247,9 @@ class Dispatcher:
     ) -> None:
         """Queue a ledger record that people were paged on the given notification channel.
 
-        Nothing is queued if the notifier may not write to the ledger or the ledger's format is too old.
+        Nothing is queued if the notifier may not write to the ledger.
         """
-        if situation.speaker and situation.format >= FactsRecorded.SINCE:
+        if situation.speaker:
             own = {alarm.id for alarm in self.alarms}
             keys = [key for key in message.keys if key not in own]
             self._memory.speech.call(way, keys, now_ms)

@@ -398,11 +398,6 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """
     ordered: tuple[int, ...] = ()
     """The counters of the notifier's recent submissions that are in the ledger."""
-    format: int = 0
-    """The ledger's format version.
-
-    The notifier submits only operations that this format supports.
-    """
     users: CurrentUserImpact | None = None
     """The current user impact, or None if it is not measured."""
     away: tuple[UnreachableNode, ...] = ()
@@ -423,6 +418,8 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """The node, the service or "", and the id of each check that cannot run. Its warnings stay open."""
     is_catching_up: bool = False
     """Whether the engine is still applying old entries, so that its incidents may have ended long ago."""
+    awaits_upgrade: bool = False
+    """Whether the ledger has an older format, in which the agents report nothing."""
 
     def without_history(self, previous: EngineStatusReport | None) -> EngineStatusReport:
         """Return this status, but while the engine catches up, with the incidents and warnings of ``previous``."""

@@ -30,6 +30,7 @@ NO_QUORUM = "too few agents are healthy for a quorum"
 NO_TELEMETRY = "telemetry is stale"
 NO_ENGINE = "the engine is not responding"
 NO_ENTRIES = "the engine has not caught up with the ledger"
+NO_UPGRADE = "no incident can open until the ledger is upgraded"
 NO_STATUS = "the state of the services cannot be read"
 _DOWN, _LOOP = " down", " loop"
 """What an alarm has announced besides services. No service's name has a space."""
@@ -152,7 +153,7 @@ class SelfMonitor:
             self._ledger = EscalationAlarm(
                 name, "ledger", situation.ledger, remedy=situation.ledger_remedy
             )
-        elif not situation.entries_missing:
+        elif not situation.entries_missing and not situation.awaits_upgrade:
             self._ledger = None
         if not situation.is_assumed:
             self._away = [_unreachable_node_alarm(it) for it in situation.away]
@@ -218,6 +219,8 @@ def _why_unhealthy(
     # A ledger alarm pages by itself, but names no service.
     if situation.is_catching_up and (failing or not situation.ledger):
         return NO_ENTRIES
+    if situation.awaits_upgrade and failing:
+        return NO_UPGRADE
     return NO_STATUS if any(it.is_unread for it in failing) else ""
 
 

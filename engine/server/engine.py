@@ -39,7 +39,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.ledger.byzantine_evidence import evidence_of, make_evidence_checker
-from engine.consensus.ledger.follower import LedgerFollower
+from engine.consensus.ledger.follower import LedgerFault, LedgerFollower
 from engine.consensus.ledger.integrity import moved_ledger_fault
 from engine.consensus.ledger.mirroring import MirrorDiverged
 from engine.consensus.ledger.reading import write_proof
@@ -65,7 +65,6 @@ from engine.core.signing import Ed25519Verifier
 from engine.core.types import (
     ActedWhilePartitioned,
     AgentCatalogueSupport,
-    AgentFormatSupport,
     AgentId,
     AgentProbeReport,
     AuthorId,
@@ -99,6 +98,7 @@ from engine.server.delivery.evidence_intake import EvidenceIntake
 from engine.server.delivery.socket_relay import mirror_sockets
 from engine.server.diagnostics.instance_comparer import InstanceComparer
 from engine.server.diagnostics.live_diagnostics import LiveDiagnostics
+from engine.server.format_upgrade import PAGE_AFTER_MS, pending_upgrade
 from engine.server.nodes.absences import unexplained
 from engine.server.nodes.bus_access import sync_bus_access
 from engine.server.nodes.engine_reporter import EngineHostReporter
@@ -620,10 +620,7 @@ class Engine:
         try:
             knows = decode(payload, AgentCatalogueSupport)
         except Malformed:
-            try:  # Agents of older releases report only a format number.
-                knows = AgentCatalogueSupport(decode(payload, AgentFormatSupport).agent, ())
-            except Malformed:
-                return False
+            return False
         if subject == f"status.{knows.agent}":
             self._catalogues[knows.agent] = knows.catalogues
         return True
@@ -666,7 +663,7 @@ class Engine:
                 processes=self._supervisor.states,
                 trace=self._trace,
                 bus_dropped=self._bus.dropped,
-                ledger_fault=self._follower.fault,
+                ledger_fault=self._ledger_fault(),
                 notices=(
                     *self._folder.notices,
                     *self._ledger_notices(),
@@ -693,8 +690,16 @@ class Engine:
             client_hz = max((it.pace.wanted for it in hub.screens), default=0)
             await self._pause(self._showing, SHOW_EVERY_S, client_hz)
 
+    def _ledger_fault(self) -> LedgerFault | None:
+        return self._follower.fault or self._pending_upgrade()
+
+    def _pending_upgrade(self) -> LedgerFault | None:
+        if self._follower.is_catching_up:
+            return None  # The entries that are still missing may contain the upgrade.
+        return pending_upgrade(self._paths, self._council.law.catalogue)
+
     def _ledger_notices(self) -> list[str]:
-        fault = self._follower.fault
+        fault = self._ledger_fault()
         return [] if fault is None else [fault.notice]
 
     def _edited(self) -> list[str]:
@@ -825,6 +830,7 @@ class Engine:
         kept = read_incident_details(self._paths.sightings)
         feelings = ImpactTracker({key: it.felt for key, it in kept.items() if it.felt is not None})
         crashes = RepeatedCrashes()
+        upgrade_due_ns = self._clock.monotonic_ns() + PAGE_AFTER_MS * 1_000_000
         while True:
             if self._projection.story.awaits_times(self._clock.unix_ms()):
                 await asyncio.sleep(SHOW_EVERY_S)
@@ -868,8 +874,10 @@ class Engine:
             ready = swarm is not None and swarm.ready
             now_ms, settings = self._clock.unix_ms(), self._settings
             local = on_this_machine(settings.resources) if settings else {}
+            upgrade = self._pending_upgrade()
             ledger, ledger_remedy = (
                 self._follower.fault
+                or (upgrade if self._clock.monotonic_ns() >= upgrade_due_ns else None)
                 or moved_ledger_fault(self._paths.engine_ledger, now_ms / 1_000)
                 or ("", "")
             )
@@ -884,6 +892,7 @@ class Engine:
                     ledger=ledger,
                     ledger_remedy=ledger_remedy,
                     entries_missing=not self._follower.is_complete,
+                    awaits_upgrade=upgrade is not None,
                     is_catching_up=self._follower.is_catching_up,
                     away=unexplained(self._places.silent(), self._council, self._clock.unix_ms()),
                     warnings=mutes.in_warnings(warnings),

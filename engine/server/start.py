@@ -51,6 +51,7 @@ from engine.notify.settings import NotifierProcessConfig, NotifyConfig
 from engine.remediation.actuator.freeze_tcp import send_remote_freeze_command
 from engine.server.agent.agent_replacement import MAIN, agent_children
 from engine.server.engine import Engine
+from engine.server.format_upgrade import upgrading
 from engine.server.isolation.accounts import WEB
 from engine.server.isolation.processes import IsolatedProcesses
 from engine.server.isolation.web_process import write_web_config
@@ -313,7 +314,10 @@ async def run_engine(
         bus = await connect_to_bus(paths, ENGINE, abroad.servers if abroad is not None else ())
         listen = listen or ListenConfig()
         try:
-            async with _serve_web(paths, orders.tell if orders else None, supervisor, isolated):
+            async with (
+                _serve_web(paths, orders.tell if orders else None, supervisor, isolated),
+                upgrading(paths, is_actuator=False),
+            ):
                 await Engine(
                     paths,
                     constitution,

@@ -341,11 +341,11 @@ def _is_waited_for(series: LinkSeries, now_ms: int) -> bool:
 
 
 def probes_show_recovery(
-    window: SlidingWindow, anomalies: Collection[Anomaly], since_ms: int, *, doubts: bool = True
+    window: SlidingWindow, anomalies: Collection[Anomaly], since_ms: int
 ) -> bool:
     """Check whether the probes and health checks that showed ``anomalies`` passed after ``since_ms``.
 
-    Optionally (``doubts``), a check that has never passed also counts as failing.
+    A check that has never passed is left out.
     """
     for signal in {it.signal for it in anomalies}:
         if signal.caller == USERS:
@@ -354,7 +354,7 @@ def probes_show_recovery(
         elif is_stopped(window, signal.service):
             continue  # It was stopped on purpose, so it need not respond.
         elif signal.kind is SignalKind.LIVENESS:
-            is_asked = doubts or window.is_asked(signal.service)
+            is_asked = window.is_asked(signal.service)
             if is_asked and not window.is_answered_well(signal.service, since_ms):
                 return False
     return True

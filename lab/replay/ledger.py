@@ -2,11 +2,21 @@
 
 from collections.abc import Callable, Sequence
 
+from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.codec import encode
 from engine.core.signing import Domain
-from engine.core.types import AuthorId, LedgerEntry, Operation, Signed, Submission
+from engine.core.types import (
+    AuthorId,
+    CatalogueUpgraded,
+    CommandId,
+    LedgerEntry,
+    Operation,
+    OperatorRole,
+    Signed,
+    Submission,
+)
 from engine.recording.file import IncidentRecording, RecordedEntry
 
 EntryListener = Callable[[LedgerEntry, Sequence[StateEvent], int], None]
@@ -58,6 +68,15 @@ class VirtualLedger:
         self._append(submissions, now_ms)
         while self.replay.epochs.boundary is not None:
             self._append((), now_ms)
+
+    def upgrade(self, now_ms: int) -> None:
+        """Switch an older format to the current one, as an instance does when it starts."""
+        policy = self.machine.law
+        if not policy.catalogue.is_outdated:
+            return
+        operators = self.machine.genesis.operators
+        admin = next(it for it in operators if policy.lets(it, OperatorRole.GOVERN))
+        self.submit([(admin, CatalogueUpgraded(CommandId("upgrade"), encode(NEWEST)))], now_ms)
 
     @property
     def _last_number(self) -> int:

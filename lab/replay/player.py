@@ -144,6 +144,7 @@ class _Replay:
                 self._engine.webhooks(self._now_ms)
             self._now_ms += STEP_MS
         self._apply_history()
+        self._ledger.upgrade(self._now_ms)
         notified_ms = 0
         while self._now_ms <= end_ms and not self._responders.divergence:
             self._deliver()

@@ -7,9 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.cluster.catalogues import NEWEST
 from tests.fleet.commands import by_hand
-from tests.fleet.stored import FORMATS, GoingOn, asked, copy_of_the_program, run, unpacked
+from tests.fleet.stored import FORMATS, GoingOn, asked, run, unpacked
 
 pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
@@ -84,34 +83,3 @@ def test_a_cluster_killed_with_an_open_incident_resumes_and_closes_it(
     by_hand(lambda: not asked(cluster.folder, *words).returncode, 40, f"holds: {ledger}")
     proof = run(cluster.folder, *words)
     assert "hash chain and signatures are valid; a quorum sealed its end" in proof
-
-
-@pytest.mark.parametrize("stored", FORMATS[: NEWEST.fold - 1], ids=_name, indirect=True)
-def test_a_cluster_of_an_older_format_is_upgraded_by_one_command(stored: Path) -> None:
-    program = copy_of_the_program(stored / "program")
-    cluster = GoingOn(stored, program=program)
-    try:
-        _upgrade(cluster, program)
-    finally:
-        cluster.stop()
-
-
-def _upgrade(cluster: GoingOn, program: Path) -> None:
-    by_hand(lambda: "swarm         ready" in cluster.story, 40, f"ready: {cluster.story}")
-    place = str(cluster.folder / "run")
-
-    engine = program / "engine/__init__.py"
-    engine.write_text(engine.read_text() + "# Another release.\n")
-
-    said = run(cluster.folder, "upgrade", place, program=program)
-    again = run(cluster.folder, "upgrade", place, program=program)
-    cluster.page("resolved")
-    by_hand(lambda: "closed        mine/orders#1" in cluster.story, 60, cluster.story)
-
-    ledger, genesis = f"{place}/engine/ledger.sqlite", f"{place}/genesis.json"
-    proof = run(cluster.folder, "verify", "--unsealed", "--trust", genesis, ledger)
-    assert "restarting the engine and the agents with this release" in said
-    assert f"format {NEWEST.label} is in effect from epoch " in said
-    assert f"format {NEWEST.label}, the newest" in again
-    assert f"upgraded to format {NEWEST.label}" in proof
-    assert "hash chain and signatures are valid" in proof

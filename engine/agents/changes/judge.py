@@ -8,7 +8,7 @@ from engine.agents.changes.delayed_watch import is_still_judged
 from engine.agents.changes.other_causes import survey
 from engine.agents.changes.watch import UNDECIDED, DeploymentWatch, leak_standing
 from engine.agents.stopwatch import Now
-from engine.changes.model import ChangeReadings, Resource, record_in_format
+from engine.changes.model import ChangeReadings, Resource
 from engine.changes.verdicts.blame import Judgement, Standing, Suspicion, settled_verdict
 from engine.changes.verdicts.ids import Reason
 from engine.changes.verdicts.leaks import judge_leak
@@ -90,8 +90,7 @@ class ChangeJudge:
     def due(self, now: Now) -> list[Operation]:
         """Update the suspicions in the window, and return the reports and verdicts to submit now."""
         machine, window = self._machine, self._window
-        is_due = not 0 <= now.monotonic_ms - self._ran_ms < INTERVAL_MS
-        if not is_due or not machine.law.catalogue.allows(ChangeObserved):
+        if 0 <= now.monotonic_ms - self._ran_ms < INTERVAL_MS:
             return []
         self._ran_ms, window.changes.is_judged = now.monotonic_ms, True
         self._agreed = {it.id: it for each in machine.service_changes.values() for it in each}
@@ -327,7 +326,6 @@ class ChangeJudge:
             record = change.record
             if change_id in self._agreed or not isinstance(record, ChangeObserved):
                 continue
-            record = record_in_format(record, self._machine.law.catalogue.fold)
             if needs_report(self._machine, self._agent, record):
                 yield (change_id, ""), record
 

@@ -54,8 +54,6 @@ class FindingReporter:
         Critical findings that a restart or deployment explains are left out, unless the caller
         requires them (``needed``).
         """
-        if not self._council.law.catalogue.allows(Finding):
-            return
         reported = findings_reported_by(self._council, self._agent)
         self._sent_ms = {
             key: at_ms

@@ -59,7 +59,7 @@ class MuteReporter:
         self.symptoms: dict[IncidentKey, list[SignalId]] = {}
         """The signals that each open incident explained at the previous step."""
         self._false_alarms: list[MuteSuggested] = []
-        """Those on which the agents have not agreed. With a ledger before format 5.1, they never do."""
+        """Those on which the agents have not agreed."""
         self._pending: list[MuteSuggested] = []
         self._healthy_since: dict[tuple[str, int], Now] = {}
         self._recovered: set[tuple[str, int]] = set()
@@ -88,8 +88,6 @@ class MuteReporter:
 
     def due(self, now_ms: int) -> Iterator[Operation]:
         """Yield the reports that the ledger lacks. The caller removes duplicates."""
-        if not self._machine.keeps("mutes"):
-            return
         own = self._machine.mute_suggestions.get(self._agent, ())
         yield from (it for it in self._pending if it not in own)
         for target, it in self._machine.mutes.items():
@@ -101,7 +99,7 @@ class MuteReporter:
 
     def _known_problems(self, now_ms: int) -> Iterator[MuteSuggested]:
         machine, window = self._machine, self._window
-        for config in self.known_problems if machine.keeps("mutes") else ():
+        for config in self.known_problems:
             at_ms = 1_000 * config.at
             if at_ms <= machine.connected_ms:
                 continue

@@ -5,8 +5,6 @@
 
 from collections.abc import Collection, Iterator, Sequence
 
-from msgspec.structs import replace
-
 from engine.agents.changes.container_starts import StartFilter
 from engine.agents.detect import detection
 from engine.agents.detect.mute_reports import MuteReporter
@@ -36,7 +34,6 @@ from engine.core.types import (
     Operation,
     ServiceName,
     SignalKind,
-    SymptomSourcesCited,
 )
 from engine.diagnosis.scope import IncidentScope, causes_of, joined_subjects
 from engine.symptoms import forecasts
@@ -146,8 +143,6 @@ class IncidentOpener:
         if self._uneasy_since is None:
             self._uneasy_since = now.monotonic_ms
         is_crowded = len(waiting) >= MAX_OPEN_INCIDENTS
-        if is_crowded and self._council.law.fold < SymptomSourcesCited.SINCE:
-            return  # The claim would be ignored until another incident closes.
         is_first = self._role is AgentRole.DETECTION or any(
             it.likelihood_permille >= ALARM_PERMILLE
             and is_seen_by_own_probe(self._window, it, now.unix_ms)
@@ -166,7 +161,7 @@ class IncidentOpener:
         quiet |= is_crowded and self._claimed in taken
         if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
             self._opened_at, self._claimed = now.monotonic_ms, subject
-            yield IncidentOpened(self._council.next_key(subject), self._storable(anomalies))
+            yield IncidentOpened(self._council.next_key(subject), tuple(anomalies[:MAX_ITEMS]))
 
     def _subject_for(
         self, anomalies: Sequence[Anomaly], taken: Collection[str], now: Now
@@ -255,18 +250,6 @@ class IncidentOpener:
             return subject
         return next((it for it in self._services_of(subject) if it not in taken), None)
 
-    def _storable(self, anomalies: Sequence[Anomaly]) -> tuple[Anomaly, ...]:
-        """Return the anomalies, cut to the number that one ledger operation may hold.
-
-        In version 1 of the ledger format, findings of checks are converted to alerts.
-        """
-        return tuple(
-            replace(it, signal=replace(it.signal, kind=SignalKind.ALERT))
-            if self._council.law.fold == 1 and it.signal.kind is SignalKind.EVENTS
-            else it
-            for it in anomalies[:MAX_ITEMS]
-        )
-
     def _taken(self, waiting: Sequence[IncidentLifecycleState]) -> set[str]:
         """Return the services and SLOs that the given open incidents already cover."""
         taken = {incident.subject for incident in waiting}
@@ -303,7 +286,7 @@ class IncidentOpener:
             found, now
         ):
             return ()
-        return self._storable(found)
+        return tuple(found[:MAX_ITEMS])
 
     def _signs_of_declared(
         self, incident: IncidentLifecycleState, explained: list[Anomaly], now: Now

@@ -5,12 +5,11 @@ from collections.abc import Callable, Collection, Iterator
 from engine.agents.diagnose.diagnoser import Diagnoser
 from engine.agents.stopwatch import Now
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
-from engine.core.types import FactsRecorded, Hypothesis, IncidentDiagnosed, IncidentKey, Operation
+from engine.core.types import Hypothesis, IncidentDiagnosed, IncidentKey, Operation
 from engine.diagnosis.hypotheses import hypotheses_of
 from engine.diagnosis.incident_evidence import OwnRanking
 from engine.diagnosis.model import Decision, Wait
 from engine.diagnosis.records import candidate_records, wait_record
-from engine.diagnosis.resource_kinds import known_hypotheses
 from engine.diagnosis.revision import CauseKey, is_new_cause, leading_key, settle_ms
 
 
@@ -75,15 +74,8 @@ class DiagnosisReporter:
     ) -> Iterator[Operation]:
         """Yield the record of a wait, once for each reason between two plans."""
         plans = str(sum(len(it.proposals) for it in incident.attempts))
-        if self._is_recording and self._once("waits", incident.key, plans, wait.reason):
+        if self._once("waits", incident.key, plans, wait.reason):
             yield wait_record(incident.key, wait, now.unix_ms)
-
-    @property
-    def _is_recording(self) -> bool:
-        # An engine of an earlier release would show these records in the timeline.
-        return self._machine.law.catalogue.allows(FactsRecorded) and self._machine.keeps(
-            "follow_ups"
-        )
 
     def _standing_suspects(self, incident: IncidentLifecycleState) -> list[Hypothesis]:
         """Return the top suspects since the last revision. A cause from before it is new if it returns."""
@@ -107,15 +99,12 @@ class DiagnosisReporter:
         ranking: OwnRanking,
         now: Now,
     ) -> Iterator[Operation]:
-        fold, cause = self._machine.law.fold, decision.direct_cause
+        cause = decision.direct_cause
         cleared = [it for it in ranking.ruled_out if cause is None or it.service != cause.service]
-        hypotheses = known_hypotheses(hypotheses_of(decision), fold)
-        yield IncidentDiagnosed(incident.key, attempt, hypotheses, known_hypotheses(cleared, fold))
+        yield IncidentDiagnosed(incident.key, attempt, hypotheses_of(decision), tuple(cleared))
         if cause is not None and not cause.service:
             self._once("machine", incident.key, cause.finding.digest.hex())
         # Attempts without a plan follow each other at once, and repeat the same diagnosis.
         plans = str(sum(len(it.proposals) for it in incident.attempts))
-        if self._is_recording and self._once(
-            "candidates", incident.key, plans, *(leading_key(decision) or ())
-        ):
+        if self._once("candidates", incident.key, plans, *(leading_key(decision) or ())):
             yield from candidate_records(incident.key, decision, now.unix_ms)

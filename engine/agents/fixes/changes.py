@@ -12,7 +12,6 @@ from engine.agents.fixes.permissions import is_restore_outdated, permission_rest
 from engine.agents.fixes.refusals import turns_clients_away
 from engine.agents.fixes.remedy import IncidentView, Remedy, is_on_hold
 from engine.changes.data_settings import NamedDatabase
-from engine.changes.model import RISKS_FORMAT
 from engine.changes.undo_risks import (
     ALARM_ONLY,
     DATA_STORE_VERSION,
@@ -416,8 +415,6 @@ def _revert(deployment: Suspicion, view: IncidentView) -> RevertChange | None:
             *(it.undo_risks for it in undone),
         )
     )
-    if risks and view.machine.law.catalogue.fold < RISKS_FORMAT:
-        return None  # This ledger cannot make the plan wait for an approval.
     return RevertChange(
         service,
         deployment.changes[0],

@@ -3,7 +3,7 @@
 from engine.checks.host.starts import StartOutcome
 from engine.consensus.cluster.generic_actions import is_exhausted_restart
 from engine.consensus.cluster.instances import label_of, siblings_of
-from engine.consensus.cluster.plan_nodes import SPANS_SEVERAL_NODES, is_rolling, unrunnable_reason
+from engine.consensus.cluster.plan_nodes import SPANS_SEVERAL_NODES, is_rolling
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.attributes import agreed_attribute
 from engine.core.types import (
@@ -59,8 +59,6 @@ def obstacle_ids(
 ) -> tuple[str, ...]:
     """Return the obstacle of a plan as the ledger stores it, or nothing if it has none."""
     fleet, catalogue = machine.manifest, machine.law.catalogue
-    if unrunnable_reason(plan, fleet, catalogue):
-        return (_SEVERAL_NODES,)
     if failing := failing_start(plan, window, now_ms):
         return (_CANNOT_START, *failing)
     # Only the later steps of a rolling plan are checked in their turn.

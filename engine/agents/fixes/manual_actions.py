@@ -20,13 +20,11 @@ from engine.consensus.cluster.action_catalogue import marked_manual
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.machine_state import OperationIgnored
 from engine.consensus.state_machine.plan_requests import require_permitted_plan
-from engine.core.installation import COMMAND
 from engine.core.lifecycle import ON_DEMAND
 from engine.core.types import (
     EndSession,
     FaultKind,
     Hypothesis,
-    PlanRequested,
     Policy,
     RemediationPlan,
     Repair,
@@ -68,19 +66,14 @@ def offered_plans(
     Without ``by_operator``, the plans are for an API client, whose commands need their finding.
     """
     catalogue, name = machine.law.catalogue, ServiceName(service)
-    if not catalogue.allows(PlanRequested):
-        return OfferedPlans(
-            reason=f"manual actions need ledger format 4.3; run {COMMAND} admin upgrade"
-        )
     if reason := missing_readings(name, window, now_ms) or _held(name, window):
         return OfferedPlans(reason=reason)
     # Stay below the maximum lifetime, because the signers' clocks may be behind this one.
     not_after_ms = now_ms + machine.rules.spans.of(Policy.ASK) * 9 // 10
     plans, reasons = [], []
     for action in possible_actions(name, window, now_ms):
-        is_manual = by_operator and machine.has_revision(4)
         plan = action_catalogue.plan(
-            (marked_manual(action, is_manual=is_manual),),
+            (marked_manual(action, is_manual=by_operator),),
             no_hypothesis(name),
             machine.manifest,
             not_after_ms,

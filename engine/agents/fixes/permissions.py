@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from engine.agents.fixes.remedy import IncidentView
 from engine.changes.machine.permissions import PathAccess, PathUse, access_digest, restore_obstacle
-from engine.changes.model import RISKS_FORMAT, Change
+from engine.changes.model import Change
 from engine.changes.undo_risks import PATH_PERMISSIONS
 from engine.changes.verdicts.blame import Standing
 from engine.checks.sites.catalogue import DENIED_PATH
@@ -49,8 +49,6 @@ def permission_restores(view: IncidentView) -> list[RevertChange]:
     Timing is never enough: a test must name the path, or a failing service must have lost access.
     """
     window, manifest = view.window, view.machine.manifest
-    if view.machine.law.catalogue.fold < RISKS_FORMAT:
-        return []  # This ledger cannot make the plan wait for an approval.
     if not (restorable := list(_restorable(window, view.now_ms))):
         return []
     decision = view.diagnosis()

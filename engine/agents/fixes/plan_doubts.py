@@ -27,7 +27,6 @@ from engine.core.types import (
     FaultKind,
     Hypothesis,
     OutcomeKind,
-    Policy,
     RemediationPlan,
     RestartReplica,
     RestartService,
@@ -165,11 +164,9 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
         reasons.add(HOLDS_JOB)
     if _rests_on_page_comparison(plan, window, view.now_ms):
         reasons.add(UNUSUAL_PAGE_ONLY)
-    if machine.law.fold >= 5:
-        if _interrupts_working_routes(plan, window, view.now_ms):
-            reasons.add(STILL_SERVING)
-        return replace(plan, approval_reasons=tuple(sorted(reasons.union(plan.approval_reasons))))
-    return None if reasons and machine.mode(plan, view.incident) is Policy.AUTO else plan
+    if _interrupts_working_routes(plan, window, view.now_ms):
+        reasons.add(STILL_SERVING)
+    return replace(plan, approval_reasons=tuple(sorted(reasons.union(plan.approval_reasons))))
 
 
 def ignores_doubt(plan: RemediationPlan, view: IncidentView) -> bool:

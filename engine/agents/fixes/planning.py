@@ -22,7 +22,6 @@ from engine.core.types import (
     Hypothesis,
     RemediationPlan,
     Repair,
-    RevertChange,
 )
 from engine.diagnosis.hypotheses import CONFIRMED_PERMILLE, hypotheses_of
 from engine.telemetry.sliding_window import SlidingWindow
@@ -39,18 +38,13 @@ def is_guarded(proposed: RemediationPlan) -> bool:
 
 def plan(view: IncidentView, remedies: Sequence[Remedy] = REMEDIES) -> RemediationPlan | None:
     """Return a plan with the least destructive guarded action that has not been tried, or None."""
-    if not _may_plan(view):
+    if not view.incident.attempt.diagnoses:
         return None
     suspected = _suspected(view) or next(filter(None, (it.suspect(view) for it in remedies)), None)
     machine, rejected = view.machine, rejected_actions(view.incident, view.machine)
     return first_plan(
         remedies, filter(None, [suspected]), view, machine.manifest, machine.law.catalogue, rejected
     )
-
-
-def _may_plan(view: IncidentView) -> bool:
-    """Check whether the ledger's format has guarded actions, and this attempt has a diagnosis."""
-    return view.machine.law.catalogue.allows(RevertChange) and bool(view.incident.attempt.diagnoses)
 
 
 def is_pending(view: IncidentView, remedies: Sequence[Remedy] = REMEDIES) -> bool:
@@ -130,7 +124,7 @@ def _remedy_for(action: Repair, proposed: RemediationPlan) -> Remedy | None:
 
 def _suspected(view: IncidentView) -> Hypothesis | None:
     """Return the leading cause as a hypothesis, once the incident has a diagnosis in this attempt."""
-    if not _may_plan(view):
+    if not view.incident.attempt.diagnoses:
         return None
     decision = view.diagnosis()
     if hypotheses := hypotheses_of(decision):

@@ -38,16 +38,13 @@ def due(
 
     The caller removes duplicates.
     """
-    if council.law.fold == 1:
-        return
     for timed in active_timed_commands(council):
         if has_expired(council, timed, now_ms) and agent not in timed.over:
             yield CommandExpired(timed.operator, timed.order.command)
-    if council.law.fold >= ServiceChangeObserved.SINCE:
-        yield from _unreported_changes(council, window, now_ms)
-        for name, until_ms in amendments_of(council.genesis).expiring.items():
-            if now_ms >= until_ms:
-                yield InvitationExpired(name)
+    yield from _unreported_changes(council, window, now_ms)
+    for name, until_ms in amendments_of(council.genesis).expiring.items():
+        if now_ms >= until_ms:
+            yield InvitationExpired(name)
     for newcomer in window.newcomers:
         if now_ms - newcomer.since_ms < KNOWN_AFTER_MS:
             continue

@@ -90,7 +90,7 @@ class ObservationRecorder:
         ``is_live`` is false while the agent catches up on old entries, whose times it does not know.
         """
         waited_ms = self._claim_waited_ms(happenings, now)
-        if not is_live or self._council.law.fold < EntryTimes.SINCE:
+        if not is_live:
             open_keys = {it.key for it in self._council.open_incidents}
             self._opened_ms = {key: at for key, at in self._opened_ms.items() if key in open_keys}
             return

@@ -83,8 +83,7 @@ class ImpactMeter:
             tallies = impact.tallies
             if impact.is_felt and not any(it.failed for it in tallies.values()):
                 continue  # A proxy that is down logs nothing, so its log must not deny the impact.
-            is_real = incident is not None and incident.status is not IncidentStatus.UNFOUNDED
-            if is_real and self._council.law.catalogue.allows(ImpactMeasured):
+            if incident is not None and incident.status is not IncidentStatus.UNFOUNDED:
                 for service, it in list(tallies.items())[:MAX_ENTRY_SERVICES]:
                     ages = [
                         max(0, now_ms - at) if it.failed else 0 for at in (it.first_ms, it.last_ms)

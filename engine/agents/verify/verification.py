@@ -15,7 +15,7 @@ from engine.agents.past_attempts import (
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
-from engine.core.types import ServiceName, SymptomSourcesCited
+from engine.core.types import ServiceName
 from engine.diagnosis.scope import (
     affected_by_others,
     causes_of,
@@ -49,15 +49,11 @@ def is_over(
     ahead = forecasts.forecasts(window, now_ms)
     if any(forecast.signal.service == incident.subject for forecast in ahead):
         return False  # The limit is still forecast. A lack of impact so far is not a recovery.
-    # From format 3 on, the ledger records which checks failed (``engine.agents.detect.sources``).
-    doubts = council.law.fold < SymptomSourcesCited.SINCE
     unrelated = split_off_services(incident, council)
     own = [
         it for it in incident.anomalies if it.signal.caller or it.signal.service not in unrelated
     ]
-    if not window.cadence.health_ms and not probes_show_recovery(
-        window, own, since_ms, doubts=doubts
-    ):
+    if not window.cadence.health_ms and not probes_show_recovery(window, own, since_ms):
         return False  # This agent has not probed since then, or has never had a good result.
     causes = causes_of(incident)
     about = causes | joined if causes else causes

@@ -70,6 +70,11 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
         """The version as people see it, such as ``3`` or ``4.1``."""
         return f"{self.fold}.{self.revision}" if self.revision else str(self.fold)
 
+    @property
+    def is_outdated(self) -> bool:
+        """Whether this format is older than the only one that this release writes."""
+        return self.version < NEWEST.version
+
     def allows(self, kind: type[Value]) -> bool:
         """Check whether a ledger with this catalogue may contain values of the type ``kind``."""
         return self.version >= (kind.SINCE, kind.REVISION)

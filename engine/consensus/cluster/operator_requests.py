@@ -223,6 +223,10 @@ class ClusterConfigStatus(msgspec.Struct, frozen=True):
     clients: dict[AuthorId, ApiClient] = {}
     settings_digest: str = ""
     """The digest of the services in the engine's settings file. Empty if it is unknown."""
+    has_upgrade_backup: bool = False
+    """Whether the engine can see the backup that precedes an upgrade from the current format."""
+    has_upgrade_quorum: bool = False
+    """Whether a quorum of the agents has reported that it supports the newest format."""
 
 
 class PolicyStatus(msgspec.Struct, frozen=True):

@@ -88,13 +88,3 @@ def version_of(value: object) -> tuple[int, int]:
             return max((value.SINCE, value.REVISION), *used, *map(version_of, parts))
         case _:
             return (1, 0)
-
-
-def format_of(value: object) -> int:
-    """Return the oldest format version that can represent an operation or a part of one."""
-    return version_of(value)[0]
-
-
-def needs_newer_format(value: object, fold: int = 1) -> bool:
-    """Check whether an operation, or a part of one, needs a newer ledger format than the given version."""
-    return format_of(value) > fold

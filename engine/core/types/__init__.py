@@ -180,7 +180,6 @@ from engine.core.types.repairs import (
 )
 from engine.core.types.swarm import (
     AgentCatalogueSupport,
-    AgentFormatSupport,
     AgentProbeReport,
     TraceEvent,
     Vitals,
@@ -204,7 +203,6 @@ __all__ = [
     "Action",
     "AddedWorkload",
     "AgentCatalogueSupport",
-    "AgentFormatSupport",
     "AgentId",
     "AgentKeyReplaced",
     "AgentProbeReport",

@@ -40,14 +40,6 @@ class Vitals(msgspec.Struct, frozen=True, array_like=True):
     """Whether the agent receives telemetry from the fleet and follows the log."""
 
 
-class AgentFormatSupport(msgspec.Struct, frozen=True, array_like=True):
-    """An agent's periodic report of the newest ledger format that its software version supports."""
-
-    agent: AgentId
-    fold: int
-    """The newest log format that the agent supports."""
-
-
 class AgentCatalogueSupport(msgspec.Struct, frozen=True, array_like=True):
     """An agent's periodic report of the action catalogues that its software version supports, by hash."""
 

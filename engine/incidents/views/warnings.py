@@ -7,7 +7,6 @@ from engine.checks.work import JOB_CHECK_IDS
 from engine.consensus.cluster.finding_refs import finding_digest, machine_subject
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.check_findings import active_findings
-from engine.core.types import FindingsRaised
 from engine.diagnosis.scope import scope_of
 from engine.notify.engine_status import ActiveWarning
 from engine.stream.findings import ShownFinding
@@ -30,12 +29,9 @@ def active_warnings(
 ) -> tuple[ActiveWarning, ...]:
     """Return the health check findings that enough agents report to be trusted, oldest first.
 
-    That takes one more agent than the number that may be faulty. If the ledger is too old to record
-    findings, return those that the engine has received itself.
+    That takes one more agent than the number that may be faulty.
     """
     recorded = active_findings(council)
-    if not council.law.catalogue.allows(FindingsRaised):
-        recorded = {it.digest: it.recorded for it in window.checks.uncleared(now_ms)}
     if not recorded:
         return ()
     incidents = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]

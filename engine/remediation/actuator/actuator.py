@@ -240,7 +240,10 @@ class Actuator:
 
     @property
     def records_evidence(self) -> bool:
-        """Whether the ledger's current format can record a snapshot of evidence."""
+        """Whether the ledger's current format can record a snapshot of evidence.
+
+        A node is upgraded before its engine, so its actuator may write to an older format.
+        """
         return self._law.catalogue.allows(EvidenceSaved)
 
     def begin(self, charter: Genesis) -> None:
@@ -473,7 +476,7 @@ class Actuator:
 
     async def _report_start(self, key: ActionKey, order: ActionRequest) -> None:
         if not self._law.catalogue.allows(StepStarted):
-            return
+            return  # A node is upgraded before its engine, which may not know this report.
         # The report should arrive before the plan expires, when the agents would give up.
         expiry_ms = order.certificate.body.not_after_ms
         left_s = (expiry_ms - self._clock.unix_ms()) / 1_000
@@ -578,7 +581,7 @@ class Actuator:
         earlier reason, which explains more.
         """
         said = self._held.get(key)
-        if said == why or (said and why == PLAN_EXPIRED) or self._law.fold == 1:
+        if said == why or (said and why == PLAN_EXPIRED):
             return
         try:
             # Without a quorum the submission never completes, but actions that are already
@@ -622,7 +625,7 @@ class Actuator:
         else:
             operation = StepExecuted(certificate, key.step, report.outcome, report.generation)
         operations: list[Operation] = [operation]
-        if report.reason and report.outcome is not OutcomeKind.DONE and self._law.fold > 1:
+        if report.reason and report.outcome is not OutcomeKind.DONE:
             # The reason goes first, so that the events that the report causes include it.
             operations.insert(0, _build_explanation(key, report.reason))
         await self._reporter.submit(operations)

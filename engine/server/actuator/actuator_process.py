@@ -56,6 +56,7 @@ from engine.server.delivery.evidence_recorder import EvidenceRecorder
 from engine.server.delivery.socket_relay import export_sockets
 from engine.server.diagnostics.diagnostic_socket import serve_diagnostic_socket
 from engine.server.discovery.workload_discovery import WorkloadDiscovery
+from engine.server.format_upgrade import upgrading
 
 MAX_QUEUED_REQUESTS = 64
 """Further requests are dropped. Agents resend a request until its outcome is reported."""
@@ -114,7 +115,7 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
     discovery = WorkloadDiscovery(monitor, paths.actuator / "discovery.json")
     if paths.settings.exists():  # The demo's agents expect a status every second.
         current_scheduler().allow_idle()
-    async with aclosing(monitor):
+    async with aclosing(monitor), upgrading(paths, is_actuator=True):
         while True:
             fleet = amendments_of(known[-1] if known else genesis).fleet_in(manifest)
             ordered, settings = DeferredReporter(), settings_of(paths)

@@ -250,9 +250,8 @@ class Agent:
         epoch, fleet = self._council.genesis.epoch, self._council.manifest
         happenings = self._replay.apply(entry)
         self._journal.add(self._clock.unix_ms(), EntryApplied(entry.sequence_number))
-        self._recorder.record_entry(
-            entry.sequence_number, happenings, self._now(), is_live=self._has_caught_up
-        )
+        is_live = self._has_caught_up and not self._awaits_upgrade
+        self._recorder.record_entry(entry.sequence_number, happenings, self._now(), is_live=is_live)
         self._snapshots.folded(entry.sequence_number)
         if self._council.genesis.epoch != epoch:
             self._enter_epoch(self._council.genesis)
@@ -283,6 +282,11 @@ class Agent:
     def _in_office(self) -> bool:
         """Whether this process has the agent's current key. If not, its messages are ignored."""
         return self._keys[self._id] == self._public_key
+
+    @property
+    def _awaits_upgrade(self) -> bool:
+        """Whether the ledger has an older format. The agent then orders entries, but submits nothing."""
+        return self._council.law.catalogue.is_outdated
 
     def _accuse(self, evidence: ByzantineEvidence) -> None:
         """Queue proof that another agent signed conflicting messages, for submission to the ledger.
@@ -428,7 +432,7 @@ class Agent:
             await self._scheduler.wait(self._awake, PLAN_INTERVAL_S, idle_s)
             await asyncio.sleep(0)  # The intake of telemetry on the same tick goes first.
             self._has_caught_up |= self._runtime.ready
-            if not self._in_office or not self._runtime.remembers:
+            if not self._in_office or not self._runtime.remembers or self._awaits_upgrade:
                 continue
             now = self._now()
             self._say_accusations()
@@ -499,6 +503,8 @@ class Agent:
             now_ms = self._clock.unix_ms()
             self._journal.flush(now_ms, [it.key for it in self._council.open_incidents])
             age_ms = self._window.links_age_ms(now_ms)
+            # A node is upgraded before its engine, whose release may not know why this agent is silent.
+            is_paused = self._is_on_node and self._awaits_upgrade
             vitals = Vitals(
                 agent=self._id,
                 view=self._runtime.view,
@@ -507,7 +513,7 @@ class Agent:
                 window_age_ms=-1 if age_ms is None else age_ms,
                 trace_dropped=self._trace_dropped,
                 bus_dropped=self._bus.dropped,
-                ready=not self._window.is_stale(now_ms) and self._runtime.ready,
+                ready=not self._window.is_stale(now_ms) and self._runtime.ready and not is_paused,
             )
             await self._bus.publish(f"status.{self._id}", encode(vitals))
             is_due = now_ms - told_ms >= STATUS_REPEAT_MS

@@ -7,6 +7,7 @@ recovers its state from the ledger and the successors' directories.
 
 import asyncio
 import json
+import os
 import sys
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
@@ -69,6 +70,7 @@ from engine.core.types import (
     Submission,
 )
 from engine.remediation.actuator.socket_reply import format_refusal
+from engine.server.format_upgrade import backup_path
 from engine.server.operators.command_outcomes import CommandOutcomeTracker
 from engine.server.operators.device_links import DeviceLinks
 from engine.web.address import web_address
@@ -272,7 +274,13 @@ class AgentReplacementManager:
                 return format_refusal(why) if why else "{}"
             case ClusterStatusRequest():
                 digest = stored_settings_digest(self._paths)
-                return self._fates.standing(wish.command, self.older(), digest)
+                backup = backup_path(self._paths, self._replay.council.law.catalogue)
+                return self._fates.standing(
+                    wish.command,
+                    self.older(),
+                    digest,
+                    has_upgrade_backup=os.access(backup, os.F_OK),
+                )
             case ChangeStatusRequest() | DescribeChangeRequest():
                 return self.answer_change(wish, self._clock.unix_ms())
             case IncidentStatusRequest():

@@ -11,9 +11,8 @@ from engine.changes.model import Change, JudgedChange, change_id
 from engine.consensus.cluster.operator_requests import ChangeStatusRequest, DescribeChangeRequest
 from engine.consensus.state_machine import IncidentStateMachine, service_changes
 from engine.core.codec import Malformed
-from engine.core.installation import COMMAND
 from engine.core.redaction import redact
-from engine.core.types import ChangeJudged, ChangeKind, ServiceName
+from engine.core.types import ChangeKind, ServiceName
 from engine.incidents.change_history import changes_with_prefix, logged_changes
 from engine.incidents.change_status import ChangeStatus
 from engine.incidents.change_verification import find_change, most_relevant
@@ -120,7 +119,6 @@ class ChangeViews:
         Raises:
             Malformed: There is no such service or change, or the ledger's format has no verdicts.
         """
-        self._require_verdicts()
         fleet, undo, obstacle = self._machine.manifest, None, ""
         if change:
             one = labelled_change(
@@ -153,7 +151,6 @@ class ChangeViews:
         Raises:
             Malformed: There is no such service, or the ledger's format has no verdicts.
         """
-        self._require_verdicts()
         self._require_service(service)
         name, author = _clean(name), _clean(author)
         change = self._source.announce(service, kind, name, _summary(name, description), author)
@@ -188,12 +185,6 @@ class ChangeViews:
             fleet = self._machine.manifest
             known = [command_name(fleet, it.name) for it in fleet.service[:MAX_NAMED_SERVICES]]
             raise Malformed(f"unknown service {name[:80]!r}. The services are: {', '.join(known)}")
-
-    def _require_verdicts(self) -> None:
-        if not self._machine.law.catalogue.allows(ChangeJudged):
-            raise Malformed(
-                f"this instance's data format has no verdicts on changes. Run: {COMMAND} admin upgrade"
-            )
 
 
 def _clean(text: str) -> str:

@@ -134,7 +134,8 @@ def _check_target(root: Path, target: Path) -> None:
         raise Malformed(f"{target}: the directory does not exist; create it first")
     if target.is_dir():
         raise Malformed(f"{target} is a directory; specify a file in it")
-    if folder.is_relative_to(root.resolve()):
+    is_for_upgrade = folder == DataPaths(root.resolve()).upgrade_backups
+    if folder.is_relative_to(root.resolve()) and not is_for_upgrade:
         raise Malformed(
             f"{target} is inside the data directory; specify a file outside it, on another disk"
         )

@@ -87,6 +87,7 @@ KINDS = (
     DataFileKind("actuator/credentials/**", "the passwords of monitoring accounts", MIB, "two files per data store"),
     DataFileKind("actuator/incident-evidence/**", "snapshots that the engine has not stored yet", 32 * MIB, "the actuator: 500 snapshots", False),
     DataFileKind("actuator/saved-states/**", "unmasked copies of configuration and executables, for an undo", None, "[changes] max_size_mb and max_programs_mb", False),
+    DataFileKind("actuator/upgrade-backups/**", "the backups from before upgrades", None, "one for each upgrade; you may delete them", False),
     DataFileKind("actuator/replaced/**", "the files that an undo replaced", None, "the number of undos that the actuator keeps", False),
     DataFileKind("actuator/*.jsonl", "actions that have a limit, and deleted files", 16 * MIB, "renamed at 8 MiB"),
     DataFileKind("actuator/*.jsonl.old", "older actions that have a limit", 16 * MIB, "overwritten"),

@@ -52,7 +52,12 @@ class CommandOutcomeTracker:
         return self._fates.get(command)
 
     def standing(
-        self, command: CommandId, older: Sequence[AgentId], settings_digest: str = ""
+        self,
+        command: CommandId,
+        older: Sequence[AgentId],
+        settings_digest: str = "",
+        *,
+        has_upgrade_backup: bool = False,
     ) -> str:
         """Return the effective configuration and the outcome of ``command``, as JSON."""
         council, epochs = self._replay.council, self._replay.epochs
@@ -90,6 +95,8 @@ class CommandOutcomeTracker:
             },
             clients=amendments.clients,
             settings_digest=settings_digest,
+            has_upgrade_backup=has_upgrade_backup,
+            has_upgrade_quorum=council.genesis.n - len(older) >= council.genesis.quorum,
             node_keys={
                 name: it.public_key
                 for name, it in amendments.posts.items()

@@ -212,7 +212,6 @@ def situation_of(
         ended=closed_incident_summaries(council, timelines, feelings),
         alarms=alarms,
         speaker=key.hex(),
-        format=council.law.fold,
         users=None
         if failing is None or is_blind
         else CurrentUserImpact(council.manifest.objective.subject, failing),

@@ -10,9 +10,7 @@ from msgspec.structs import replace
 
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.clock import Clock
-from engine.core.installation import COMMAND
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.core.types import RevertRequested
 from engine.incidents.change_history import LATEST_MS
 from engine.incidents.postmortem.listing import row_of
 from engine.incidents.postmortem.reliability import without_availability
@@ -196,8 +194,6 @@ class EngineQueries:
         return None
 
     def _undo_obstacle(self, change: ShownChange) -> str:
-        if not self._machine.law.catalogue.allows(RevertRequested):
-            return f"this instance's data format has no undo. Run: {COMMAND} admin upgrade"
         progress = undo_progress(change, self._machine)
         if progress.incident and change.loaded_ms:
             return (
