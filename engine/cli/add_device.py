@@ -21,7 +21,12 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.operator_client import OperatorClient, run_engine_request
-from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.cli.submit import (
+    fetch_config_status,
+    require_current_format,
+    submit_and_wait,
+    wait_for_next_epoch,
+)
 from engine.consensus.cluster.epoch_changes import MAX_DEVICES
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus, DeviceLinkRequest
 from engine.core.codec import Malformed
@@ -94,8 +99,9 @@ def choose_device_name(status: ClusterConfigStatus, operator: AuthorId, wanted: 
     """Return the name of the operator's new device, after checking that the ledger can enrol it.
 
     Raises:
-        CommandError: The operator has too many devices, or the name is taken.
+        CommandError: The ledger is too old, the operator has too many devices, or the name is taken.
     """
+    require_current_format(status)
     own = sorted(name for name, it in status.devices.items() if it.operator == operator)
     if len(own) >= MAX_DEVICES:
         raise CommandError(

@@ -8,6 +8,7 @@ from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.submit import (
     fetch_config_status,
+    require_current_format,
     require_role,
     submit_and_wait,
     wait_for_next_epoch,
@@ -59,6 +60,7 @@ def run(args: argparse.Namespace) -> int:
 async def _authorize(paths: DataPaths, name: AuthorId, chosen: Path | None) -> None:
     client = OperatorClient(paths)
     status = await fetch_config_status(client)
+    require_current_format(status)
     require_role(status, client.operator.name, OperatorRole.GOVERN)
     if name in status.clients:
         raise CommandError(

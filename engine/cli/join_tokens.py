@@ -17,6 +17,7 @@ from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.revocation import local_time
 from engine.cli.submit import (
     fetch_config_status,
+    require_current_format,
     require_role,
     submit_and_wait,
     wait_for_next_epoch,
@@ -133,6 +134,7 @@ async def create_token(where: DataPaths | RemoteEngine, args: argparse.Namespace
         raise CommandError(f"--expires: {args.expires} s is not between 1m and 90d", exit_code=2)
     asking = OperatorClient(where)
     standing = await fetch_config_status(asking)
+    require_current_format(standing)
     require_role(standing, asking.operator.name, OperatorRole.GOVERN)
     if name in standing.join_tokens:
         raise CommandError(

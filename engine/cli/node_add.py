@@ -17,6 +17,7 @@ from engine.cli.remote_address import resolve_remote_address
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
+    require_current_format,
     require_role,
     submit_and_wait,
     wait_for_next_epoch,
@@ -73,6 +74,7 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
     """
     name, asking = AuthorId(args.name), OperatorClient(paths)
     standing = await fetch_config_status(asking)
+    require_current_format(standing)
     if name in standing.posts:
         await _add_new_services(paths, asking, standing, name, args.may)
         if getattr(args, "bus", False):

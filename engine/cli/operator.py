@@ -22,7 +22,13 @@ from engine.cli.program import PACKAGE
 from engine.cli.remote_address import resolve_remote_address
 from engine.cli.renamed_arguments import RenamedChoice, add_renamed_flag
 from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
-from engine.cli.submit import fetch_config_status, role_name, submit_and_wait, wait_for_next_epoch
+from engine.cli.submit import (
+    fetch_config_status,
+    require_current_format,
+    role_name,
+    submit_and_wait,
+    wait_for_next_epoch,
+)
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.installation import COMMAND
@@ -192,6 +198,7 @@ async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
     name, duty = AuthorId(args.name), args.duty
     asking, once = OperatorClient(where), _OneTimeKey()
     standing = await fetch_config_status(asking)
+    require_current_format(standing)
     if name in standing.people:
         raise CommandError(
             f"{name} already has a key and may "

@@ -48,6 +48,7 @@ __all__ = [
     "fleet_change",
     "is_postponed",
     "own_node",
+    "require_current_format",
     "require_role",
     "resolve_service",
     "submit_and_wait",
@@ -149,6 +150,15 @@ def catalogue_in(status: ClusterConfigStatus) -> Catalogue:
     return [it for it in RELEASED if it.version == (status.fold, 0)][-1]
 
 
+def require_current_format(status: ClusterConfigStatus) -> None:
+    """Raise ``CommandError`` if the instance still has an older ledger format."""
+    if (catalogue := catalogue_in(status)).is_outdated:
+        raise CommandError(
+            f"this instance still uses the older ledger format {catalogue.label}. First run: "
+            f"{COMMAND} admin upgrade"
+        )
+
+
 def _require_permitted(
     client: OperatorClient, status: ClusterConfigStatus, operation: Operation, *, any_role: bool
 ) -> None:
@@ -156,11 +166,8 @@ def _require_permitted(
     if client.is_node:
         # A node is upgraded before its engine, so its commands may go to an older format.
         _require_node_right(status, own_node(client, status), operation)
-    elif catalogue_in(status).is_outdated and not isinstance(operation, CatalogueUpgraded):
-        raise CommandError(
-            f"this instance still uses ledger format {catalogue_in(status).label}. First run: "
-            f"{COMMAND} admin upgrade"
-        )
+    elif not isinstance(operation, CatalogueUpgraded):
+        require_current_format(status)
     role = None if any_role else required_operator_role(operation)
     require_role(status, client.operator.name, role)
 

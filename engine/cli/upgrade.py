@@ -130,7 +130,7 @@ async def _upgrade_local(paths: DataPaths, timeout_s: float, *, force: bool, res
         await _restart_with_this_release(client, timeout_s)
     else:
         await _wait_for_engine(client, timeout_s)
-    status = await _switch_format(client, timeout_s)
+    status = await _switch_format(client, catalogue, timeout_s)
     if not force:
         await _require_current_actuator(paths, status.epoch, timeout_s)
 
@@ -144,7 +144,7 @@ async def _upgrade_remote(engine: RemoteEngine, timeout_s: float, *, force: bool
             "it with this release, and see its log. If its agents run on separate machines, it "
             "takes no backup: add --force"
         )
-    await _switch_format(client, timeout_s)
+    await _switch_format(client, catalogue_in(status), timeout_s)
 
 
 def _back_up(paths: DataPaths, catalogue: Catalogue, *, force: bool) -> None:
@@ -162,29 +162,31 @@ def _back_up(paths: DataPaths, catalogue: Catalogue, *, force: bool) -> None:
         print(f"the backup of format {catalogue.label} is {backup}", flush=True)
 
 
-async def _switch_format(client: OperatorClient, timeout_s: float) -> ClusterConfigStatus:
-    """Submit the newest catalogue, and return the status once it is in effect.
+async def _switch_format(
+    client: OperatorClient, initial: Catalogue, timeout_s: float
+) -> ClusterConfigStatus:
+    """Submit the newest catalogue, and return the status once it has replaced ``initial``.
 
     The same upgrade may already be pending, from an interrupted attempt or from the instance itself.
     """
-    status = await fetch_config_status(client)
-    if catalogue_in(status) == NEWEST:
-        print(
-            f"this instance already uses format {NEWEST.label}, the newest that this release "
-            "supports"
-        )
-        return status
-    await _require_current_agents(client, timeout_s)
     upgrade = partial(CatalogueUpgraded, catalogue=encode(NEWEST))
+    status = await fetch_config_status(client)
     while catalogue_in(status) != NEWEST:
         if not status.boundary:
+            await _require_current_agents(client, timeout_s)
             try:
                 status = await submit_and_wait(client, upgrade, timeout_s)
             except CommandError as error:
                 if not is_rejection(str(error), Rejection.ALREADY_PENDING):
                     raise
         status = await wait_for_next_epoch(client, status, partial(print, flush=True), timeout_s)
-    print(f"format {NEWEST.label} is in effect from epoch {status.epoch}", flush=True)
+    if initial == NEWEST:
+        print(
+            f"this instance already uses format {NEWEST.label}, the newest that this release "
+            "supports"
+        )
+    else:
+        print(f"format {NEWEST.label} is in effect from epoch {status.epoch}", flush=True)
     return status
 
 

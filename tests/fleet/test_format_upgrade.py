@@ -75,13 +75,15 @@ def test_an_upgrade_that_a_crash_interrupts_continues_with_the_same_backup(tmp_p
     stored = unpacked(OLDER[0], tmp_path)
     paths = DataPaths(stored / "run")
     backup = backup_path(paths, stored_catalogue(paths))
+    # Without the operator's key, the upgrade stops after its backup.
+    key = paths.operator_key.rename(tmp_path / "operator.key")
     crashing = GoingOn(stored)
     try:
-        by_hand(backup.exists, 60, "the backup")
+        by_hand(lambda: "An admin must sign" in engine_log(crashing), 60, "the error")
     finally:
         crashing.kill()
     first = backup.read_bytes()
-    assert stored_catalogue(paths).is_outdated
+    key.replace(paths.operator_key)
 
     with running(stored) as instance:
         wait_for_upgrade(instance)

@@ -16,7 +16,6 @@ from engine.checks.model import (
     RequestTotals,
 )
 from engine.checks.traffic_readings import FailedRequests, ServiceSockets
-from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
     FleetStatus,
@@ -94,14 +93,13 @@ class Site:
 
     def __init__(
         self,
-        catalogue: Catalogue = NEWEST,
         checks: Mapping[str, Check] = CHECKS,
         fleet: Manifest = FLEET,
         *,
         has_status: bool = True,
     ) -> None:
         self.harness, self.now_ms, self._checks = ClusterHarness(), BEGAN_MS, checks
-        self.harness.genesis = replace(make_genesis(manifest=fleet), catalogue=catalogue.digest)
+        self.harness.genesis = make_genesis(manifest=fleet)
         self.council = self.harness.council = IncidentStateMachine(
             self.harness.genesis, self.harness.rules, fleet, VERIFIER
         )

@@ -20,7 +20,6 @@ from engine.checks.model import CheckedObject
 from engine.checks.registry import CHECKS as REAL_CHECKS
 from engine.checks.traffic.findings import ALL_ROUTES
 from engine.checks.traffic.statistics import TrafficHistory
-from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.service_changes import find_change
@@ -106,7 +105,6 @@ class DeployedSite(Site):
         self,
         seed: int = 1,
         per_s: float = 3,
-        catalogue: Catalogue = NEWEST,
         fleet: Manifest = FLEET,
     ) -> None:
         self.traffic = Traffic(seed, per_s)
@@ -118,7 +116,7 @@ class DeployedSite(Site):
         self.states = {it.name: [state_of(it.name, 0)] for it in FLEET.service}
         self.reverted: list[RevertChange] = []
         self._meter = DeploymentMeter(self.traffic.statistics, self._usage)
-        super().__init__(catalogue, checks={**REAL_CHECKS, **CHECKS}, fleet=fleet)
+        super().__init__(checks={**REAL_CHECKS, **CHECKS}, fleet=fleet)
         self.run(120, step_s=4)
 
     earlier_secrets: tuple[EarlierSecrets, ...] = ()

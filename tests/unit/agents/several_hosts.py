@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from engine.checks.model import CheckReport, RequestTotals
 from engine.checks.traffic_readings import ProxyServer
 from engine.consensus.cluster import action_catalogue
-from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.fleet_manifest import CallSpec, FleetStatus, ServiceSpec
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import encode
@@ -41,7 +40,7 @@ from tests.unit.remediation.actuator.fake_orchestrator import (
 class Hosts(Site):
     """A proxy in front of ``count`` instances of ``shop``, on the nodes ``h0``, ``h1`` and so on."""
 
-    def __init__(self, directory: Path, count: int = 3, catalogue: Catalogue = NEWEST) -> None:
+    def __init__(self, directory: Path, count: int = 3) -> None:
         self.names = [ServiceName(f"shop-h{it}") for it in range(count)]
         specs = [ServiceSpec(it, "http", "1", bound="unit", place=it[5:]) for it in self.names]
         calls = [CallSpec(PROXY, it) for it in self.names]
@@ -52,7 +51,7 @@ class Hosts(Site):
         self.weights: dict[str, int] = {}
         """The weight of each instance in the proxy, if that has a runtime socket."""
         self._served = {it: RequestTotals(service=it, is_entry=False) for it in self.names}
-        super().__init__(catalogue, fleet=fleet)
+        super().__init__(fleet=fleet)
         self.processes |= dict.fromkeys(self.names, self.processes[WEB])
         self.releases |= dict.fromkeys(self.names, self.releases[WEB])
         self.shop, self._directory = Shop(dict.fromkeys(self.names, FIRST)), directory

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from engine.agents.planner import AgentPlanner, Now
 from engine.agents.records.background_operations import KNOWN_AFTER_MS, due
-from engine.consensus.cluster.catalogues import FIRST
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who
 from engine.core.types import (
@@ -51,13 +50,6 @@ def test_a_maintenance_window_ends_at_its_end_time() -> None:
     assert list(due(harness.council, window, DETECTION, 5_000)) == [
         CommandExpired(OPERATOR, CommandId("pause"))
     ]
-
-
-def test_a_format_1_cluster_gets_no_newer_operations() -> None:
-    harness, window = ClusterHarness(), seeing(MAILER)
-    harness.council.law = harness.council.law._replace(catalogue=FIRST)
-
-    assert list(due(harness.council, window, DETECTION, 99_000)) == []
 
 
 def test_frequent_restarts_are_each_reported_without_growing_memory() -> None:

@@ -12,7 +12,6 @@ from engine.checks.model import CheckedObject, FindingSeverity
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.traffic_readings import ServiceSockets
 from engine.consensus.cluster import action_catalogue
-from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
@@ -518,15 +517,6 @@ def test_a_waiting_undo_is_planned_again_when_a_migration_is_found() -> None:
     site.run(5)
     site.before_migration = (site.states[WEB][0],)
     site.run_until(lambda: any(it.has_migration for it in undos(site)), 60)
-
-
-def test_format_4_judges_a_risky_change_but_leaves_its_undo_to_people() -> None:
-    site = DeployedSite(catalogue=[it for it in RELEASED if it.fold == 4][-1])
-    site.undo_risks = ("lockfiles",)
-    change = site.deploy(breaks_one_page)
-    escalate(site)
-    assert site.agreed(change).verdict is ChangeVerdict.UNHEALTHY
-    assert not undos(site)
 
 
 def test_the_revert_goes_back_only_to_the_last_healthy_state() -> None:

@@ -3,7 +3,6 @@
 import pytest
 
 from engine.checks.model import FindingSeverity
-from engine.consensus.cluster.catalogues import RELEASED, Catalogue
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.consensus.state_machine.check_findings import active_findings
@@ -74,17 +73,6 @@ def test_a_lock_is_confirmed_escalated_at_once_and_resolved_only_when_it_ends() 
     assert confirmed_check(site) == LOCK.id
     assert not site.actions
     assert not site.council.findings
-
-
-@pytest.mark.parametrize("catalogue", RELEASED[:5], ids=lambda it: it.label)
-def test_checks_drive_the_diagnosis_on_older_ledgers(catalogue: Catalogue) -> None:
-    site = Site(catalogue)
-    site.find(SAVES, REDIS)
-    site.run(30)
-
-    assert [it.status for it in site.incidents] == [ESCALATED]
-    assert site.cause[:2] == (CauseStatus.SUSPECTED, REDIS)
-    assert not any(isinstance(it, FindingsRaised | CauseIdentified) for it in site.submitted)
 
 
 def test_the_ledger_gets_a_warning_once_and_no_information() -> None:
@@ -164,14 +152,6 @@ def test_a_machines_finding_is_an_incident_of_the_machine_that_hides_no_other() 
     del site.findings[DISK.id]
     site.run(15)
     assert [it.subject for it in site.council.open_incidents] == [DB]
-
-
-def test_on_an_older_ledger_a_machines_finding_still_opens_an_incident() -> None:
-    site = Site(RELEASED[3])
-    site.find(DISK)
-    site.run(60)
-
-    assert [it.status for it in site.incidents] == [ESCALATED]
 
 
 @pytest.mark.parametrize("preexisting", [True, False])

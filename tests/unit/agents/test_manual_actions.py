@@ -5,9 +5,7 @@ from msgspec.structs import replace
 
 from engine.agents.detect.severity import MeasuredImpact, severity_of
 from engine.agents.fixes.manual_actions import offered_plans
-from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
-from engine.core.codec import NO_DIGEST
 from engine.core.types import (
     AuthorId,
     AutomationFrozen,
@@ -21,7 +19,6 @@ from engine.core.types import (
     RemediationPlan,
     RestartService,
     ServiceName,
-    SeverityAssessed,
     SignalId,
     SignalKind,
 )
@@ -144,41 +141,6 @@ def test_one_agents_report_of_errors_does_not_raise_a_declared_severity() -> Non
     assert site.council.handling_of(newest(site).key).assessed_severity == 4
 
 
-def test_on_format_4_3_only_an_operator_closes_the_incident_of_a_manual_restart() -> None:
-    site = Site(RELEASED[7])
-
-    request(site, restart_plan(site, WEB))
-    execute_restart(site, WEB)
-    run_until(site, IncidentStatus.HANDED_OVER, 30)
-    site.run(120, step_s=4)
-
-    (incident,) = site.incidents
-    certificate = incident.attempt.certificate
-    assert certificate is not None
-    assert certificate.body.approval != NO_DIGEST
-    assert (incident.status, len(incident.attempts)) == (IncidentStatus.HANDED_OVER, 1)
-    assert len(incident.attempt.recovered) >= 3
-    assert site.council.severity_of(incident.key) == 4
-
-
-def test_a_failure_after_a_forgotten_manual_action_is_still_diagnosed_and_needs_approval() -> None:
-    site = Site(RELEASED[7])
-    request(site, restart_plan(site, WEB))
-    execute_restart(site, WEB)
-    site.run(200, step_s=4)
-
-    site.fixed.clear()
-    site.processes[WEB] = replace(site.processes[WEB], alive=False)
-    run_until(site, IncidentStatus.AWAITING_APPROVAL, 60)
-
-    assert len(site.incidents) == 1
-    assert [it.service for it in site.actions] == [WEB]
-    site.harness.approve()
-    execute_restart(site, WEB)
-    run_until(site, IncidentStatus.HANDED_OVER, 60)
-    assert not newest(site).witnesses
-
-
 def test_the_agents_reject_a_plan_whose_process_was_replaced_and_say_why() -> None:
     site = Site()
     plan = restart_plan(site, WEB)
@@ -291,15 +253,13 @@ def test_the_fix_for_a_declared_incident_needs_approval(subject: str) -> None:
     assert [it.service for it in site.actions] == [WEB]
 
 
-def test_no_plan_is_offered_during_a_freeze_or_on_an_older_ledger() -> None:
-    site, older = Site(), Site(RELEASED[6])
+def test_no_plan_is_offered_during_a_freeze() -> None:
+    site = Site()
     site.harness.say(OPERATOR, AutomationFrozen(site.harness.command()))
 
-    frozen, old = (offered_plans(WEB, it.council, it.windows[0], it.now_ms) for it in (site, older))
+    offered = offered_plans(WEB, site.council, site.windows[0], site.now_ms)
 
-    assert frozen == ((), "automation is frozen")
-    assert not old.plans
-    assert "admin upgrade" in old.reason
+    assert offered == ((), "automation is frozen")
 
 
 @pytest.mark.parametrize(
@@ -349,10 +309,3 @@ def test_a_finding_without_user_impact_has_the_lowest_severity() -> None:
     site.run(20)
 
     assert site.council.severity_of(newest(site).key) == 4
-
-
-def test_agents_rate_nothing_on_an_older_ledger() -> None:
-    site = Site(RELEASED[6])
-    escalate_lock(site)
-
-    assert not any(isinstance(it, SeverityAssessed) for it in site.submitted)

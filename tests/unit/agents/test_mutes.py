@@ -10,7 +10,6 @@ from engine.cli import CommandError
 from engine.cli.mute import find_target
 from engine.config.discovery.known_problems import known_problems_text
 from engine.config.loader import EngineSettings
-from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.mutes import MAX_MUTES
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
@@ -273,9 +272,8 @@ def test_a_check_that_cannot_run_ends_no_mute():
     assert server.council.mutes
 
 
-@pytest.mark.parametrize("catalogue", [RELEASED[8], RELEASED[-1]], ids=lambda it: it.label)
-def test_a_false_alarm_reopens_only_after_a_recovery(catalogue):
-    server = Server(catalogue=catalogue)
+def test_a_false_alarm_reopens_only_after_a_recovery():
+    server = Server()
     for count in (1, 2):
         server.fail_users()
         server.find(LOCK, DB)

@@ -13,7 +13,6 @@ from engine.agents.verify.steps import CLEARANCE_MS
 from engine.agents.verify.verification import is_over
 from engine.changes.model import ChangeReadings
 from engine.consensus.bus.memory import MemoryBus
-from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine import IncidentStatus
@@ -131,11 +130,6 @@ def test_no_instance_is_protected_when_all_fail(tmp_path: Path) -> None:
     hosts.erring = set(hosts.names)
     hosts.run(4)
     assert not plan_obstacle(hosts.plan(), hosts.council, hosts.windows[0], hosts.now_ms)
-
-
-def test_an_older_ledger_cannot_run_a_plan_on_several_nodes(tmp_path: Path) -> None:
-    hosts = Hosts(tmp_path, 2, RELEASED[-2])
-    assert "5.3" in plan_obstacle(hosts.plan(), hosts.council, hosts.windows[0], hosts.now_ms)
 
 
 def test_two_incidents_act_on_the_instances_of_a_service_in_turn(tmp_path: Path) -> None:

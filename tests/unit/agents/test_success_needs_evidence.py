@@ -9,7 +9,6 @@ from engine.agents.verify.shifted_baselines import is_slowness_learned
 from engine.agents.vote.assessment import assess_plan
 from engine.analysis.detection.live_detector import LiveDetector
 from engine.checks.traffic_readings import FailedRequests, PeerWait, ServiceSockets
-from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
@@ -50,13 +49,12 @@ from tests.unit.agents.test_incident_endings import log
 from tests.unit.agents.test_manual_actions import execute_restart, run_until
 from tests.unit.agents.test_old_evidence import WORKER_TIMEOUT
 
-FORMAT_4 = [it for it in RELEASED if it.fold == 4][-1]
 CART = FailedRequests(service=WEB, name="GET /cart", status=504, proxy=PROXY)
 WAITING = ServiceSockets(service=WEB, waits_for=PeerWait(address="198.51.100.10:80"))
 
 
-def failing_site(failed: FailedRequests = CART, catalogue: Catalogue = NEWEST) -> Site:
-    site = Site(catalogue)
+def failing_site(failed: FailedRequests = CART) -> Site:
+    site = Site()
     site.failing_per_s, site.failure_status, site.failed = 5, failed.status, (failed,)
     site.find(ERRORS, WEB, value=500, limit=9)
     return site
@@ -85,9 +83,8 @@ def notification(site: Site, grouper: NotificationGrouper) -> NotificationMessag
     return grouper.step(status, (), site.now_ms)[-1]
 
 
-@pytest.mark.parametrize("catalogue", [FORMAT_4, NEWEST], ids=["4", "newest"])
-def test_a_fix_is_credited_when_the_failed_route_succeeds_at_last(catalogue: Catalogue) -> None:
-    site = restart_and_heal(failing_site(catalogue=catalogue))
+def test_a_fix_is_credited_when_the_failed_route_succeeds_at_last() -> None:
+    site = restart_and_heal(failing_site())
     site.run(200, step_s=4)
     assert site.incidents[0].status is IncidentStatus.ACTED
     site.failed = ()
@@ -296,12 +293,6 @@ def test_a_service_that_is_blamed_by_elimination_needs_approval() -> None:
             role, unattended, site.incidents[0], site.council, site.windows[0], site.now_ms
         )
         assert vote.verdict is AssessmentVerdict.REJECT
-
-
-def test_format_4_escalates_instead_of_restarting_on_a_guess() -> None:
-    site = failing_site(replace(CART, is_guess=True), FORMAT_4)
-    run_until(site, IncidentStatus.HANDED_OVER, 60)
-    assert not site.actions
 
 
 def test_a_service_that_waits_for_another_address_is_escalated_with_that_address() -> None:

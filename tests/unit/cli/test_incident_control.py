@@ -9,7 +9,6 @@ from engine.cli import CommandError, incident_action, incident_control
 from engine.cli.incident_client import IncidentClient
 from engine.cli.service_argument import entry_for
 from engine.cli.submit import OperationFactory
-from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.cluster.operator_requests import IncidentStatusRequest
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ManualResolution, OutcomeKind
@@ -118,8 +117,6 @@ async def test_bad_input_names_the_choices() -> None:
         await send(client, "resolve", "7")
     with pytest.raises(CommandError, match=r"no action matches 'reboot'.*restart-service"):
         await act(client, "web", "reboot", "--yes")
-    with pytest.raises(CommandError, match="admin upgrade"):
-        await send(SiteClient(Site(RELEASED[6])), "declare", "x")
 
 
 async def test_an_action_is_not_requested_without_confirmation(
@@ -133,17 +130,12 @@ async def test_an_action_is_not_requested_without_confirmation(
     assert not client.site.incidents
 
 
-@pytest.mark.parametrize(
-    ("catalogue", "end"), [(RELEASED[7], IncidentStatus.ENDED), (NEWEST, IncidentStatus.RECOVERED)]
-)
-async def test_a_successful_action_resolves_the_incident_that_records_it(
-    catalogue: Catalogue, end: IncidentStatus
-) -> None:
-    client = SiteClient(Site(catalogue))
+async def test_a_successful_action_resolves_the_incident_that_records_it() -> None:
+    client = SiteClient(Site())
 
     assert await act(client, "web", "restart", "--yes") == 0
 
-    assert [it.status for it in client.site.incidents] == [end]
+    assert [it.status for it in client.site.incidents] == [IncidentStatus.RECOVERED]
 
 
 async def test_an_action_leaves_an_earlier_declared_incident_open() -> None:

@@ -10,7 +10,9 @@ from engine.cli import CommandError, operator
 from engine.cli.engine_selection import select_engine
 from engine.cli.operator_client import OperatorClient
 from engine.cli.submit import fetch_config_status
+from engine.consensus.cluster.catalogues import SECOND
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.codec import encode
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.stream import local_instances, remote
 from engine.stream.saved_engines import SavedEngines
@@ -29,12 +31,11 @@ def test_without_an_instance_or_a_key_the_error_explains_how_to_get_one(
         select_engine(make_parser("freeze").parse_args(["freeze"]))
 
 
-@pytest.mark.parametrize("older", [{"fold": 2}, {"people": {}}])
 async def test_an_older_instance_must_be_upgraded_first_and_stays_closed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, older: dict[str, object]
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def standing_there(asking: OperatorClient) -> ClusterConfigStatus:
-        return replace(await fetch_config_status(asking), **older)
+        return replace(await fetch_config_status(asking), catalogue=encode(SECOND))
 
     run = Run(tmp_path)
     monkeypatch.setattr(operator, "fetch_config_status", standing_there)

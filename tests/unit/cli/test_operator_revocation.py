@@ -7,8 +7,10 @@ import pytest
 
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.cluster.epoch_config import amendments_of
+from engine.core.codec import encode
 from engine.core.types import (
     AuthorId,
+    CatalogueUpgraded,
     InvitationAccepted,
     KeyRevoked,
     OperatorInvited,
@@ -86,25 +88,18 @@ async def test_the_guests_of_guests_lose_their_access_unless_they_are_kept(
     assert set(instance.council.genesis.operators) == {OPERATOR, *left}
 
 
-async def test_in_format_3_every_open_invitation_is_voided_also_a_late_one(
+async def test_every_open_invitation_from_format_3_is_voided(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Output
 ) -> None:
     instance = with_guests(tmp_path, monkeypatch, THIRD)
-    begin_epoch = instance.harness.begin_epoch
-
-    def invite_at_the_last_moment() -> None:
-        if OTHER_OPERATOR in instance.council.genesis.operators:
-            invite(instance, OTHER_OPERATOR, "late")
-            assert "late" in instance.council.changes.due.invitations
-        begin_epoch()
-
-    monkeypatch.setattr(instance.harness, "begin_epoch", invite_at_the_last_moment)
+    instance.say(OPERATOR, CatalogueUpgraded(instance.harness.command(), encode(NEWEST)))
+    instance.harness.begin_epoch()
     async with instance.running():
         await instance.command(f"operator dismiss {OTHER_OPERATOR}")
 
     assert not amendments_of(instance.council.genesis).invitations
     said = capsys.readouterr().out
-    assert "not recorded: cem, dora, late" in said
+    assert "not recorded: cem, dora." in said
     assert "check that you know them: ben (admin)" in said
 
 

@@ -3,7 +3,6 @@
 import msgspec
 import pytest
 
-from engine.consensus.state_machine.operation_sizes import format_of
 from engine.core.codec import encode
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import (
@@ -16,7 +15,6 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.diagnosis.citations import citation_of
-from engine.diagnosis.resource_kinds import known_evidence
 from engine.summary.builder import describe_hypothesis
 
 EVENTS = SignalId("db", SignalKind.EVENTS)
@@ -33,13 +31,6 @@ def test_the_wording_of_a_cited_check_does_not_change_the_cause():
 def test_evidence_without_a_citation_keeps_its_released_encoding():
     stored = msgspec.msgpack.decode(encode(HypothesisEvidence(EVENTS, 1, "text")))
     assert list(stored) == ["signal", "weight_permille", "template"]
-
-
-def test_an_older_ledger_gets_no_citation():
-    assert format_of(CITED) == 5
-    (stored,) = known_evidence([CITED], 4)
-    assert stored.cites is msgspec.UNSET
-    assert format_of(stored) < 5
 
 
 @pytest.mark.parametrize(

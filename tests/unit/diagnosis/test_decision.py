@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -36,7 +37,6 @@ from engine.diagnosis.incident_evidence import (
 )
 from engine.diagnosis.model import WAIT_TEXTS, Mechanism, Strength, WaitReason
 from engine.diagnosis.records import candidate_records
-from engine.diagnosis.resource_kinds import known_evidence, known_hypotheses
 from engine.diagnosis.revision import is_new_cause
 from engine.diagnosis.rules import RULES
 from engine.telemetry.check_results import TrackedFinding
@@ -403,13 +403,15 @@ def test_a_confirmed_cause_is_replaced_by_its_origin_or_successor_but_not_its_ef
     assert (confirmed and confirmed.cause) == expected
 
 
-@pytest.mark.parametrize("version", [4, 5])
-def test_a_blamed_change_is_read_back_from_each_format(version):
-    [stored] = known_evidence([change_evidence(WEB, bytes(32))], version)
+def test_a_blamed_change_is_read_back_from_a_ledger_without_citations():
+    stored = replace(change_evidence(WEB, bytes(32)), cites=msgspec.UNSET)
     assert cited_change(stored) == bytes(32)
+
+
+def test_an_agreed_hypothesis_does_not_change_the_decision():
     given = evidence(deployments=(deployment(),), agreed=(SLOW,))
     once = hypotheses_of(decide(given))
-    assert hypotheses_of(decide(replace(given, agreed=known_hypotheses(once, version)))) == once
+    assert hypotheses_of(decide(replace(given, agreed=once))) == once
 
 
 def test_the_citation_of_a_change_counts_and_not_its_text():

@@ -170,7 +170,7 @@ async def test_an_answer_becomes_an_operation_in_the_person_s_name(tmp_path: Pat
         answer(it, "a new disk is\ncoming")
         await it.play(1, trouble(), speaker=speaker)
 
-        acknowledged, remarked = operations(it)
+        _page, acknowledged, remarked = operations(it)
         assert isinstance(acknowledged, IncidentAcknowledged)
         assert (acknowledged.incident, acknowledged.person) == ("shop/payments#1", "ana")
         assert isinstance(remarked, ExternalNoteAdded)
@@ -187,12 +187,12 @@ async def test_a_note_from_a_chat_is_redacted_before_it_is_signed(tmp_path):
         assert operations(it)[-1].text == "try postgres://shop:<secret>@db"
 
 
-async def test_pages_are_recorded_in_the_log_if_its_format_allows_it(tmp_path: Path) -> None:
+async def test_pages_are_recorded_in_the_log_once_the_notifier_may_write(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, LIST) as it:
         given = {"speaker": SIGNER.public_key.hex()}
-        await it.play(5, trouble(), **given)
+        await it.play(5, trouble())
         assert operations(it) == []
-        await it.play(400, trouble(), format=3, **given)
+        await it.play(400, trouble(), **given)
 
         calls = [one for one in operations(it) if isinstance(one, FactsRecorded)]
         assert {one.incident for one in calls} == {"shop/payments#1"}
@@ -212,7 +212,7 @@ async def test_a_page_is_recorded_even_if_the_notifier_dies_at_the_receipt(
             raise Killed
 
         it.journal.receive = receive_and_die
-        await it.play(3, trouble(), format=3, speaker=SIGNER.public_key.hex())
+        await it.play(3, trouble(), speaker=SIGNER.public_key.hex())
 
         assert [one.facts for one in operations(it)] == [(RecordedFact("way", "pagerduty"),)]
 
@@ -254,7 +254,7 @@ async def test_an_uncommitted_entry_is_resent_and_counts_once(tmp_path: Path) ->
         answer(it)
         it.dies_at = "before its intent"
         await it.play(40, trouble(), **given)
-        said = operations(it)
+        said = [one for one in operations(it) if isinstance(one, IncidentAcknowledged)]
         assert len(said) > 1
         assert len({getattr(one, "command", None) for one in said}) == 1
 

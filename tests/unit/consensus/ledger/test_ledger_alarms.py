@@ -3,7 +3,13 @@
 from msgspec.structs import replace
 
 from engine.notify.engine_status import EngineStatusReport
-from engine.notify.self_monitoring import SelfMonitor
+from engine.notify.self_monitoring import (
+    BROKEN_STARTUP_GRACE_MS,
+    NO_UPGRADE,
+    FailingService,
+    Observed,
+    SelfMonitor,
+)
 
 HEALTHY = EngineStatusReport(at_ms=1_000, fleet="shop", cluster="ab", epoch=0)
 CATCHING_UP = replace(HEALTHY, at_ms=3_000, entries_missing=True)
@@ -30,3 +36,15 @@ def test_a_ledger_fault_is_one_alarm_that_survives_a_restart() -> None:
 
 def test_catching_up_alone_pages_nobody() -> None:
     assert SelfMonitor().step(CATCHING_UP, 0, 0) == ()
+
+
+def test_a_service_that_fails_while_the_upgrade_is_pending_is_named_in_a_page() -> None:
+    alarms, pending = SelfMonitor(), replace(HEALTHY, awaits_upgrade=True)
+    observed = Observed(failing=(FailingService("web", "unhealthy"),))
+    assert alarms.step(pending, 0, 0) == ()
+    assert alarms.step(pending, 0, 1, observed) == ()
+
+    (alarm,) = alarms.step(pending, 0, 1 + BROKEN_STARTUP_GRACE_MS, observed)
+
+    assert NO_UPGRADE in alarm.why
+    assert "web" in alarm.why

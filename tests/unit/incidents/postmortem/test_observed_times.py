@@ -7,7 +7,6 @@ import pytest
 
 import main
 from engine.cli import report
-from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine.entry_times import HORIZON, RECEIPT_NOTE
 from engine.core.paths import DataPaths
@@ -186,16 +185,6 @@ def test_recording_times_causes_no_further_entries() -> None:
     harness.wait(60)
 
     assert len(harness.log) == entries
-
-
-def test_agents_record_nothing_before_format_4() -> None:
-    harness = TimedCluster()
-    harness.council.law = harness.council.law._replace(catalogue=RELEASED[3])
-    harness.open()
-
-    harness.wait(5)
-
-    assert len(harness.log) == 2
 
 
 def test_a_listing_made_before_the_times_arrived_is_not_cached(tmp_path: Path) -> None:

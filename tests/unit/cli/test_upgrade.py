@@ -1,4 +1,4 @@
-"""``upgrade`` does not leave behind a node or an actuator with an older release."""
+"""``admin upgrade`` takes one backup, checks the nodes and the actuator, and can be repeated."""
 
 import asyncio
 from pathlib import Path
@@ -6,14 +6,21 @@ from pathlib import Path
 import pytest
 
 from engine.cli import CommandError, upgrade
-from engine.consensus.cluster.catalogues import NEWEST, RELEASED
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.cluster.node_status import NodeInfo
+from engine.core.codec import encode
+from engine.core.net.certificates import first_certificate, own_certificate, read_pem
 from engine.core.paths import DataPaths
 from engine.core.process.release import version_running
-from engine.core.types import AuthorId, EnrolledRole, MemberEnrolled
+from engine.core.signing import Ed25519Signer
+from engine.core.types import AuthorId, CatalogueUpgraded, EnrolledRole, MemberEnrolled
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.server.actuator.actuator_status import serve_actuator_status, wait_for_actuator
+from engine.server.format_upgrade import backup_path
 from engine.server.nodes.node_registry import NodeRegistry
+from engine.stream.remote import RemoteEngine
+from engine.stream.remote_listener import read_remote_listener_status
+from engine.stream.saved_engines import SavedEngine
 from engine.stream.state import ScreenState
 from main import make_parser
 from tests.cluster_harness import MANIFEST, OPERATOR
@@ -27,7 +34,7 @@ DB1, WEB1 = AuthorId("db1"), AuthorId("web1")
 def with_nodes(folder: Path, monkeypatch: pytest.MonkeyPatch, *current: AuthorId) -> Instance:
     """Return an instance of format 3 with two nodes, of which only ``current`` report a version."""
     instance = Instance(folder, monkeypatch, THIRD)
-    harness, registry = instance.harness, NodeRegistry(MANIFEST, "1")
+    harness, registry = instance.harness, NodeRegistry(MANIFEST, version_running())
     for name, place in ((DB1, DB1), (WEB1, WEB1), (AuthorId("engine"), "")):
         instance.say(
             OPERATOR,
@@ -38,13 +45,12 @@ def with_nodes(folder: Path, monkeypatch: pytest.MonkeyPatch, *current: AuthorId
     harness.begin_epoch()
     registry.follow(instance.council.constitutions)
     for name in current:
-        registry.take_info(NodeInfo(instance.council.cluster, name, "1"), 1)
+        registry.take_info(NodeInfo(instance.council.cluster, name, version_running()), 1)
 
     async def read_state(*_: object) -> tuple[ScreenState, str]:
         return ScreenState(nodes=registry.rows(1, frozen=False, bus_servers=())), ""
 
-    monkeypatch.setattr(upgrade, "read_state", read_state, raising=False)
-    monkeypatch.setattr(upgrade, "VERSION_REPORT_TIMEOUT_S", 0.0)
+    monkeypatch.setattr(upgrade, "read_state", read_state)
     return instance
 
 
@@ -58,10 +64,10 @@ async def test_a_node_of_an_older_release_stops_the_upgrade(
 ) -> None:
     instance = with_nodes(tmp_path, monkeypatch, WEB1)
     async with instance.running():
-        with pytest.raises(CommandError, match=r"older release: db1\. "):
+        with pytest.raises(CommandError, match=r"another release: db1\. "):
             await run_upgrade(instance)
         assert instance.council.changes.boundary is None
-        assert instance.council.law.fold == THIRD.fold
+        assert instance.council.law.catalogue == THIRD
 
         await run_upgrade(instance, "--force")
 
@@ -78,16 +84,53 @@ async def test_nodes_of_this_release_do_not_stop_the_upgrade(
     assert instance.council.law.fold == NEWEST.fold
 
 
-async def test_an_actuator_of_an_older_release_stops_the_upgrade(
+async def test_an_actuator_of_an_older_release_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    instance = with_nodes(tmp_path, monkeypatch, DB1, WEB1)
+    instance = Instance(tmp_path, monkeypatch)
     instance.paths.bus_credential("actuator").touch()
     async with instance.running(), serve_freeze_socket(instance.paths.freeze_socket, bytes.hex):
         with pytest.raises(CommandError, match="the actuator runs an older release"):
             await run_upgrade(instance, "--timeout", "0.1")
 
-    assert instance.council.changes.boundary is None
+
+@pytest.mark.parametrize("pending", [RELEASED[-2], NEWEST], ids=lambda it: it.label)
+async def test_an_interrupted_upgrade_is_completed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pending: Catalogue
+) -> None:
+    instance = Instance(tmp_path, monkeypatch, THIRD)
+    instance.say(OPERATOR, CatalogueUpgraded(instance.harness.command(), encode(pending)))
+    backup = backup_path(instance.paths, THIRD)
+    backup.parent.mkdir(parents=True)
+    backup.with_name(f"{backup.name}.0123abcd").write_text("half of a backup")
+
+    async with instance.running():
+        await run_upgrade(instance, "--no-restart")
+
+    assert instance.council.law.catalogue == NEWEST
+    assert {path.name for path in backup.parent.iterdir()} == {backup.name, "lock"}
+
+
+async def test_an_admin_on_another_machine_signs_the_upgrade_after_the_engines_backup(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    instance = Instance(tmp_path, monkeypatch, THIRD)
+    admin_key = instance.paths.operator_key.rename(tmp_path / "admin.key")
+    async with instance.running():
+        url = read_remote_listener_status(instance.paths).url
+        certificate = first_certificate(read_pem(own_certificate(instance.paths.secrets)[0]))
+        saved = SavedEngine(url, OPERATOR, instance.council.cluster, certificate)
+        remote = RemoteEngine(saved, Ed25519Signer.load(admin_key))
+        monkeypatch.setattr(upgrade, "select_engine", lambda _: remote)
+        args = make_parser("upgrade").parse_args(["upgrade", "--connect", "prod"])
+
+        with pytest.raises(CommandError, match="the engine has no backup"):
+            await asyncio.to_thread(args.run, args)
+        with pytest.raises(CommandError, match="admin upgrade --connect"):
+            await run_upgrade(instance, "--no-restart")  # As the engine does when it starts.
+        await asyncio.to_thread(args.run, args)
+
+    assert instance.council.law.catalogue == NEWEST
 
 
 async def test_an_actuator_that_is_down_or_in_an_old_epoch_is_noticed(tmp_path: Path) -> None:
