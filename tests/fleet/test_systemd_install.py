@@ -175,8 +175,7 @@ def test_old_units_run_the_new_code_until_another_installation_converts_them(
     host.shell(f"systemctl restart {UNIT}")
     host.wait_until_healthy()
     assert "share one user" in host.doctor()
-    verify = f"ic admin verify --unsealed --trust {DATA}/genesis.json {DATA}/engine/ledger.sqlite"
-    host.wait_for(f"{verify} | grep 'upgraded to format {NEWEST.label}'")
+    host.wait_for(f"! ic doctor --data-dir {DATA} | grep 'until the ledger is upgraded'")
     backup = f"{DATA}/actuator/upgrade-backups/format-4.4.backup"
     assert host.shell(f"stat -c '%U %a' {backup}") == "root 600"
 

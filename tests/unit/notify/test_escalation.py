@@ -27,7 +27,6 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.types import (
-    FactsRecorded,
     FaultKind,
     Hypothesis,
     IncidentDiagnosed,
@@ -219,7 +218,7 @@ async def test_escalation_runs_alongside_the_configured_channels_and_is_not_logg
     tell = NotifyConfig(command=writer(paged).command, public_url="https://example.org/ic")
     telling.start(writer(told), tell)
 
-    await telling.play(2, ALARM, speaker=SIGNER.public_key.hex(), format=FactsRecorded.SINCE)
+    await telling.play(2, ALARM, speaker=SIGNER.public_key.hex())
 
     assert told.read_text() == f"{FORM}\n"
     assert [it["type"] for it in received(paged)] == ["incident.opened"]
