@@ -24,6 +24,7 @@ from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
 from engine.cli.submit import (
     ROLES,
     fetch_config_status,
+    require_current_format,
     role_name,
     submit_and_wait,
     wait_for_next_epoch,
@@ -194,11 +195,7 @@ async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
     name, duty = AuthorId(args.name), ROLES[args.duty]
     asking, once = OperatorClient(where), _OneTimeKey()
     standing = await fetch_config_status(asking)
-    if standing.fold < OperatorInvited.SINCE or not standing.people:  # Older log or engine.
-        raise CommandError(
-            "this instance uses an older ledger format that does not support "
-            f"invitations. First run: {COMMAND} admin upgrade"
-        )
+    require_current_format(standing)
     if name in standing.people:
         raise CommandError(
             f"{name} already has a key and may "

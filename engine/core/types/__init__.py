@@ -181,7 +181,6 @@ from engine.core.types.repairs import (
 from engine.core.types.sources import PROBE_SOURCE, DropReason
 from engine.core.types.swarm import (
     AgentCatalogueSupport,
-    AgentFormatSupport,
     AgentProbeReport,
     TraceEvent,
     Vitals,
@@ -206,7 +205,6 @@ __all__ = [
     "Action",
     "AddedWorkload",
     "AgentCatalogueSupport",
-    "AgentFormatSupport",
     "AgentId",
     "AgentKeyReplaced",
     "AgentProbeReport",
