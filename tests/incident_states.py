@@ -147,6 +147,9 @@ def diagnosed(state: ScreenState) -> ScreenState:
         title="payments crash",
         version=3,
         hypotheses=("payments crash 0.97", "orders errors 0.02", "postgres slow 0.01"),
+        suspect="payments",
+        cause_status="suspected",
+        cause="payments crashed",
     )
     return _step(
         replace(state, incident=incident),
@@ -166,6 +169,7 @@ def proposed(state: ScreenState, *, ask: bool = False) -> ScreenState:
         status="proposed",
         version=4,
         plan="restart payments (pid 4104, release 1.0.0)",
+        target="payments",
         plan_digest=PLAN,
         risk="low",
         blast_radius=("payments", "orders", "gateway"),
@@ -323,12 +327,24 @@ def _batch(number: int, at_ms: int, *operations: str) -> LedgerRow:
     return LedgerRow(number, 3, at_ms, operations or ("slo-probe: probed",), f"{number:012x}")
 
 
+def _entry(at_ms: int, number: int, kind: str, who: str, text: str) -> TimelineEntry:
+    entry = TimelineEntry(at_ms, number, kind, who, text)
+    match kind:
+        case "diagnosed":
+            return replace(entry, title="payments crash 0.97")
+        case "proposed":
+            return replace(entry, title="restart payments")
+        case "assessed" | "closed":
+            return replace(entry, outcome=text.partition(":")[0])
+    return entry
+
+
 def _step(state: ScreenState, *entries: tuple[str, str, str]) -> ScreenState:
     """Return ``state`` 400 ms later, with ``entries`` in its timeline and in one ledger batch."""
     assert state.swarm is not None
     at_ms = state.at_ms + 400
     number = state.swarm.executed + 1
-    rows = tuple(TimelineEntry(at_ms, number, kind, who, text) for kind, who, text in entries)
+    rows = tuple(_entry(at_ms, number, *it) for it in entries)
     batch = _batch(number, at_ms, *(f"{who}: {kind}" for kind, who, _ in entries))
     return replace(
         state,

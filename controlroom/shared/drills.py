@@ -2,8 +2,6 @@
 
 from typing import NamedTuple
 
-from controlroom.shared.row_accessors import drill_passed
-from engine.stream import legacy_rows
 from engine.stream.state import ScreenState
 
 __all__ = [
@@ -42,9 +40,7 @@ def all_drills(state: ScreenState) -> list[DrillChoice]:
     """Return the drills available on this fleet. Empty if the fleet does not allow drills."""
     if state.drill is None:
         return []
-    return [
-        DrillChoice(*it) for it in state.drill.choices or legacy_rows.drill_choices(state.drill)
-    ]
+    return [DrillChoice(*it) for it in state.drill.choices or ()]
 
 
 def available_drills(state: ScreenState) -> list[DrillChoice]:
@@ -88,7 +84,7 @@ def finished_drill(old: ScreenState, new: ScreenState) -> DrillResultMessage | N
         return None
     before = old.drill.last if old.drill is not None else ""
     return (
-        DrillResultMessage(new.drill.last, drill_passed(new.drill))
+        DrillResultMessage(new.drill.last, bool(new.drill.passed))
         if new.drill.last != before
         else None
     )

@@ -7,7 +7,7 @@ delays the next one.
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from controlroom.shared.row_accessors import accepts, closed_as_resolved, culprit_of, title_of
+from controlroom.shared.row_accessors import accepts, closed_as_resolved
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.cards import cut, headline_of, incident_label
 from controlroom.window.scene.incident_timing import CARRY_S, FALL_S, FLY_S, NOT_DONE, UNKNOWN
@@ -198,11 +198,10 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
         case "open":
             return Caption("TRIGGERED", "Other agents confirm the incident", words, BAD)
         case "diagnosed":
-            cause = title_of(entry)
-            return Caption("DIAGNOSED", f"The likely cause: {cut(cause, 48)}", words, BAD, SERVICE)
+            title = f"The likely cause: {cut(entry.title or entry.text, 48)}"
+            return Caption("DIAGNOSED", title, words, BAD, SERVICE)
         case "proposed":
-            plan = title_of(entry)
-            return Caption("PROPOSED", f"Proposed fix: {cut(plan, 48)}", words, INK, AGENTS)
+            return Caption("PROPOSED", f"Proposed fix: {cut(entry.title, 48)}", words, INK, AGENTS)
         case "assessed":
             title = "Each agent votes independently"
             colour = KINDS["commit"].colour
@@ -234,7 +233,7 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
         case "recovered":
             return Caption("VERIFYING", "The agents confirm the recovery", words, OK, SERVICE)
         case "convicted":
-            return Caption("QUARANTINED", f"{cut(culprit_of(entry), 32)} is proven faulty",
+            return Caption("QUARANTINED", f"{cut(', '.join(entry.about), 32)} is proven faulty",
                            f"{words}: its votes no longer count", BAD, AGENTS)  # fmt: skip
         case "closed":
             good = closed_as_resolved(entry)

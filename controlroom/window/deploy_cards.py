@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from controlroom.shared.row_accessors import deploy_failed, has_drifted, split_health
+from controlroom.shared.row_accessors import deploy_failed, split_health
 from controlroom.window.cards import Card, CardSpan, CardText, Row, cut, text, wrapped
 from controlroom.window.detail_cards import fact, heading
 from controlroom.window.scene.palette import BAD, DIM, HEALTH, INK, KINDS, WARN
@@ -32,7 +32,7 @@ def deploy_card(row: DeployRow | None) -> Card:
         text(row.environment, INK, large=True),
         *wrapped(row.target, DIM, most=2),
         fact("health", f"{status.glyph} {status.word}", status.colour),
-        fact("drift", drift_label(row.drift) or "–", WARN if has_drifted(row) else INK),
+        fact("drift", drift_label(row.drift) or "–", WARN if row.drifted else INK),
         *_run(row),
         *_lines("stacks", row.stacks),
         *_lines("health checks", row.checks, "not checked yet"),

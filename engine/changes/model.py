@@ -90,7 +90,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     permissions: PermissionChange | None = None
     """Set if the change is one of a path's owner or mode."""
     is_version_change: bool | None = None
-    """Whether ``summary`` reports only the two versions. None in a change of an earlier release."""
+    """Whether ``summary`` reports only the two versions. None if the change has no versions."""
     group: str = ""
     """The service's project, as in ``ServiceState``."""
 
@@ -301,4 +301,4 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     scanned_after_exit: tuple[str, ...] = ()
     """The services without a process for which all changes up to the exit have been read."""
     limitations: tuple[Limitation, ...] = ()
-    """The parts of each sentence in ``unreadable``. A node of an earlier release sends none."""
+    """The parts of each sentence in ``unreadable``."""

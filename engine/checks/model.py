@@ -11,7 +11,6 @@ from engine.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.checks.reachability import PathProbe
 from engine.checks.store_roles import StoreRole
 from engine.checks.traffic_readings import FailedRequests, ProxyServer, ServiceSockets
-from engine.core.legacy_text import limitation_in
 from engine.core.limitation import Limitation
 from engine.core.types import FaultKind
 from engine.topology.health import ExternalHealth, SiteHealth, WorkHealth
@@ -217,7 +216,7 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     cause_sites: tuple[str, ...] = ()
     """If a walk has reproduced this problem or its cause, the sites whose requests have met that cause."""
     walk: RequestWalk | None = None
-    """The data from which ``chain`` was printed. A node of an earlier release sends none."""
+    """The data from which ``chain`` was printed."""
     measurements: tuple[Measurement, ...] = ()
     past_summary: str = ""
     """The summary for a closed incident, if that differs: ``was down`` for ``is down``."""
@@ -295,7 +294,7 @@ class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     empty_reason: str = ""
     """Why the last run had nothing to check."""
     limitation: Limitation | None = None
-    """The parts of ``error``. A node of an earlier release sends none."""
+    """The parts of ``error``. None if it has no remedy."""
     subject: str = ""
     """The name of the only object that the collector checks, if there is one."""
     tested: tuple[str, ...] = ()
@@ -308,12 +307,12 @@ class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     @property
     def problem(self) -> str:
         """Why the checks cannot run, without the remedy and without a full stop."""
-        return (self.limitation or limitation_in(self.error)).problem.rstrip(".")
+        return (self.limitation or Limitation(self.error)).problem.rstrip(".")
 
     @property
     def remedy(self) -> str:
         """How to make the checks run, without a full stop. Empty if that is not known."""
-        return (self.limitation or limitation_in(self.error)).remedy.rstrip(".")
+        return (self.limitation or Limitation(self.error)).remedy.rstrip(".")
 
 
 class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

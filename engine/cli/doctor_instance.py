@@ -29,7 +29,6 @@ from engine.incidents.postmortem.escaping import plain
 from engine.notify.engine_status import FAILING_CHANNEL, FAILING_HANDOVER
 from engine.server.actuator.actuator_status import wait_for_actuator
 from engine.server.views.notifier_client import NOTIFIER_SILENT, notify_settings_of
-from engine.stream import legacy_rows
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.state import (
@@ -165,7 +164,6 @@ def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
     hint = (
         f"if the name belongs to one of your services: {COMMAND} fleet alias SERVICE NAME"
         if row.drop_reason == DropReason.UNKNOWN_SERVICE
-        or (row.drop_reason is None and legacy_rows.has_unknown_service(row))
         else ""
     )
     return DoctorFinding(

@@ -11,6 +11,7 @@ from engine.core.io.sqlite_files import (
     open_sqlite_readonly,
     recreate_database,
 )
+from engine.migrations import stored_rows
 from engine.stream.findings import ShownFinding
 
 FILE_NAME = "finding-texts.sqlite"
@@ -53,6 +54,7 @@ class FindingStore:
             if self._db is None or not self._path.exists():
                 self.close()
                 self._db = open_or_recreate_database(self._path, _SCHEMA)
+                stored_rows.migrate(self._db, stored_rows.FINDING_TEXTS)
             try:
                 _upsert(self._db, incident, finding)
             except sqlite3.OperationalError:
@@ -90,6 +92,7 @@ def read_findings(ledger: Path) -> dict[str, list[StoredFinding]]:
     found: dict[str, list[StoredFinding]] = {}
     try:
         with open_sqlite_readonly(ledger.with_name(FILE_NAME), MAX_ROW_BYTES) as db:
+            stored_rows.read_as_migrated(db, stored_rows.FINDING_TEXTS)
             query = "SELECT incident, texts FROM findings ORDER BY id LIMIT ?"
             for incident, blob in db.execute(query, (MAX_ROWS,)):
                 texts = msgspec.json.decode(blob, type=StoredFinding)

@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 
 from engine.core.io.sqlite_files import open_sqlite_readonly
+from engine.migrations import stored_rows
 from engine.stream.briefs import IncidentBrief
 
 MAX_BYTES = 1 << 17
@@ -105,6 +106,7 @@ def read_details[T](
         return []
     try:
         with open_sqlite_readonly(path, 16 * MAX_BYTES) as database:
+            stored_rows.read_as_migrated(database, stored_rows.STATE_HISTORY)
             rows = database.execute(query, (kind.value, subject, *between_ms, limit)).fetchall()
     except sqlite3.DatabaseError:
         return []

@@ -25,6 +25,7 @@ from engine.core.io.sqlite_files import (
 from engine.incidents.recorded_details import SCHEMA as DETAILS_SCHEMA
 from engine.incidents.recorded_details import DetailKind, write_detail
 from engine.incidents.views.report import ProcessChange
+from engine.migrations import stored_rows
 from engine.stream.changes import WhatChanged
 from engine.stream.state import ScreenState
 from engine.summary.model import CommitRange, ExternalAlert, OffLedgerDetails, UserImpact
@@ -97,6 +98,7 @@ class StateHistory:
         """Return the connection, and each service's last process and release."""
         database = connect_unsynced(self._path, _SCHEMA)
         try:
+            stored_rows.migrate(database, stored_rows.STATE_HISTORY)
             rows = database.execute("SELECT service, pid, release FROM runs ORDER BY id")
             return database, {service: (pid, release) for service, pid, release in rows}
         except sqlite3.Error:
@@ -297,6 +299,7 @@ def _reading(path: Path) -> Generator[sqlite3.Connection]:
     """Open a consistent read-only view of the file, and convert any damage into ``Malformed``."""
     try:
         with open_sqlite_readonly(path, ROW_BYTES) as database:
+            stored_rows.read_as_migrated(database, stored_rows.STATE_HISTORY)
             yield database
     except (sqlite3.DatabaseError, msgspec.DecodeError, zlib.error, TypeError, ValueError) as error:
         raise Malformed(f"{path}: not a valid state history: {error}") from None
@@ -339,6 +342,7 @@ def read_incident_details(path: Path) -> dict[str, OffLedgerDetails]:
     found: dict[str, OffLedgerDetails] = {}
     try:
         with open_sqlite_readonly(path, ROW_BYTES) as database:
+            stored_rows.read_as_migrated(database, stored_rows.STATE_HISTORY)
             rows = database.execute("SELECT incident, what, text, about FROM beside ORDER BY id")
             for incident, what, text, about in rows:
                 it = found.get(incident, OffLedgerDetails())

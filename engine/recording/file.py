@@ -14,6 +14,7 @@ from engine.consensus.cluster.policy import Rules
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.types import AgentId, Submission
+from engine.migrations import stored_rows
 from engine.recording.inputs import INPUT_TYPES, Input, StoredInput
 from engine.remediation.resources.bindings import Binding
 
@@ -81,7 +82,8 @@ class IncidentRecording(msgspec.Struct, frozen=True, kw_only=True):
         """
         for it in self.inputs:
             try:
-                yield it.at_ms, it.agent, _DECODERS[it.kind].decode(it.value)
+                value = stored_rows.migrated_input(it.kind, it.value)
+                yield it.at_ms, it.agent, _DECODERS[it.kind].decode(value)
             except (KeyError, msgspec.DecodeError) as error:
                 raise Malformed(
                     f"the input {it.kind[:40]!r} at {it.at_ms} is invalid: {error}"
@@ -90,6 +92,15 @@ class IncidentRecording(msgspec.Struct, frozen=True, kw_only=True):
 
 class _Header(msgspec.Struct):
     recording_format: int
+
+
+class _StoredChanges(msgspec.Struct):
+    changes: tuple[msgspec.Raw, ...] = ()
+
+
+def _migrated_changes(content: bytes) -> tuple[Change, ...]:
+    stored = msgspec.json.decode(content, type=_StoredChanges).changes
+    return tuple(msgspec.json.decode(stored_rows.migrated_change(it), type=Change) for it in stored)
 
 
 def require_size(size_bytes: int) -> None:
@@ -125,7 +136,8 @@ def read_recording(path: Path) -> IncidentRecording:
             raise Malformed(f"{path}: the recording exceeds the limit of {MAX_BYTES >> 20} MiB")
         if (found := msgspec.json.decode(content, type=_Header).recording_format) > FORMAT:
             raise Malformed(f"{path}: the recording has format {found}; use a newer release")
-        return msgspec.json.decode(content, type=IncidentRecording)
+        recording = msgspec.json.decode(content, type=IncidentRecording)
+        return msgspec.structs.replace(recording, changes=_migrated_changes(content))
     except OSError as error:
         raise Malformed(f"{path}: {error.strerror}") from None
     except (lzma.LZMAError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -87,7 +87,7 @@ class ShownChange(msgspec.Struct, frozen=True, kw_only=True):
     reverses: str = ""
     """In an incident's list, the id of the earlier change that somebody took back with this one."""
     is_version_change: bool | None = None
-    """Whether ``summary`` reports only the two versions. Null in a change of an earlier release."""
+    """Whether ``summary`` reports only the two versions. Null if the change has no versions."""
     group: str = ""
     """The project whose services are deployed together with this one, if there is one."""
 

@@ -48,7 +48,7 @@ class ShownFinding(msgspec.Struct, frozen=True):
     chain: tuple[str, ...] = ()
     """The hops of a failing request, as ``inspect`` prints them. They can quote a redacted log line."""
     walk: RequestWalk | None = None
-    """The data from which ``chain`` was printed. A finding of an earlier release has none."""
+    """The data from which ``chain`` was printed."""
     past_summary: str = ""
     """The summary for a closed incident, if that differs."""
 

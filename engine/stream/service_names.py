@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 
-from engine.stream import legacy_rows
 from engine.stream.state import MapLine, ScreenState, ServiceRow
 
 
@@ -34,6 +33,4 @@ def line_texts(state: ScreenState, line: MapLine) -> tuple[str, str]:
     if row is None:
         return line.name, line.detail
     detail = line.detail_without_node if row.service else line.detail
-    if detail is None:
-        detail = legacy_rows.detail_without_node(line, row.place)
     return row.label, "; ".join(filter(None, (row.role, detail)))

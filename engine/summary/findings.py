@@ -26,7 +26,6 @@ from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
-from engine.core.legacy_text import hops_in, in_past_tense
 from engine.core.types import Digest, Finding, SourceKind
 from engine.stream.changes import UNHEALTHY_CHECK
 from engine.stream.findings import DEGRADED_CHECK, REPEATED_CRASH_CHECK, FindingObject, ShownFinding
@@ -116,9 +115,7 @@ def _line(text: str) -> str:
 
 def as_past(finding: ShownFinding) -> ShownFinding:
     """Return a finding with its summary for a closed incident."""
-    is_site = finding.check == SITE_DOWN.id
-    summary = finding.past_summary or in_past_tense(finding.summary, is_site_outage=is_site)
-    return replace(finding, summary=summary, past_summary="")
+    return replace(finding, summary=finding.past_summary or finding.summary, past_summary="")
 
 
 def failing_sites(findings: Sequence[ShownFinding]) -> list[str]:
@@ -131,15 +128,6 @@ def sites_with_error_page(findings: Sequence[ShownFinding]) -> list[str]:
     return failing_sites(
         [it for it in findings if HTTPStatus.OK <= it.value < HTTPStatus.BAD_REQUEST]
     )
-
-
-def request_path(findings: Sequence[ShownFinding], *, is_confirmed: bool) -> list[str]:
-    """Return the hops of a walk that an earlier release has stored or sent only as text.
-
-    The walk's own verdict is omitted beside a confirmed cause.
-    """
-    chain = next((it.chain for it in findings if it.chain), ())
-    return hops_in(chain, is_confirmed=is_confirmed)
 
 
 def failing_routes(findings: Sequence[ShownFinding]) -> list[str]:

@@ -11,7 +11,6 @@ from engine.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS
 from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
-from engine.core.legacy_text import strip_baseline, strip_measurements
 from engine.core.truncate import first_clause
 from engine.core.types import ChangeInitiator, ChangeKind, ChangeVerdict, CitationKind, FaultKind
 from engine.stream.incident_status import format_time_span as format_time_span
@@ -21,7 +20,6 @@ from engine.summary.change_text import KIND_NAMES, as_one_change, change_stateme
 from engine.summary.findings import failing_routes, failing_sites, is_symptom, sites_with_error_page
 from engine.summary.impact import MIN_IMPACT_PERMILLE
 from engine.summary.model import (
-    AnomalyTexts,
     ExitKind,
     ExternalAlert,
     IncidentAction,
@@ -37,7 +35,6 @@ from engine.summary.phrases import (
     DATABASE_LOGIN_PHRASE,
     FAULT_PHRASES,
     LEAK_PHRASES,
-    UNNAMED_ALERT,
     in_tense,
     join_with_and,
     resolution_name,
@@ -178,7 +175,7 @@ def is_about_unnamed_alert(account: IncidentSummary) -> bool:
     """Check whether ``describe_problem`` has only an alert without its name to describe."""
     if account.cause is not None or account.finding is not None or account.alerts:
         return False
-    return any(it.is_alert for it in anomalies_of(account)[:1])
+    return any(it.is_alert for it in account.anomalies[:1])
 
 
 def _describe_cause(account: IncidentSummary, cause: SuspectedCause, *, over: bool) -> str:
@@ -198,18 +195,7 @@ def _observed_symptom(account: IncidentSummary, *, has_share: bool = True) -> st
         return account.finding.statement
     if account.alerts:
         return describe_alerts(account.alerts, over=account.is_over)
-    return next((it.current if has_share else it.plain for it in anomalies_of(account)), "")
-
-
-def anomalies_of(summary: IncidentSummary) -> tuple[AnomalyTexts, ...]:
-    """Return the anomalies of ``summary``. A summary in the form of an earlier release has only ``signs``."""
-    return summary.anomalies or tuple(
-        AnomalyTexts(
-            *(it, strip_baseline(it), strip_measurements(it)),
-            is_alert=it.startswith(UNNAMED_ALERT),
-        )
-        for it in summary.signs
-    )
+    return next((it.current if has_share else it.plain for it in account.anomalies), "")
 
 
 def symptom_texts(summary: IncidentSummary, first: str = "") -> list[str]:
@@ -217,7 +203,7 @@ def symptom_texts(summary: IncidentSummary, first: str = "") -> list[str]:
 
     Named alerts are left out. So are the agents' first measurements, if the impact has a current one.
     """
-    found = sorted(anomalies_of(summary), key=lambda it: not first or it.service != first)
+    found = sorted(summary.anomalies, key=lambda it: not first or it.service != first)
     has_impact = bool(describe_impact(summary))
     return [
         it.plain if has_impact else it.full for it in found if not (it.is_alert and summary.alerts)

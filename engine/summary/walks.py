@@ -11,11 +11,10 @@ from msgspec.structs import replace
 from engine.checks.model import RequestWalk, WalkedCause
 from engine.checks.sites import walk_causes
 from engine.checks.sites.catalogue import INVALID_CONFIGURATION
-from engine.core.legacy_text import has_confirmed_cause
 from engine.core.types import FaultKind
 from engine.diagnosis.hypotheses import WALKED_PERMILLE
 from engine.stream.findings import ShownFinding
-from engine.summary.findings import is_symptom, request_path
+from engine.summary.findings import is_symptom
 from engine.summary.model import IncidentSummary, SuspectedCause
 
 _NEXT = "Next: "
@@ -40,7 +39,7 @@ def is_better_walk(finding: ShownFinding, stored: ShownFinding) -> bool:
 
 def _rank(finding: ShownFinding) -> tuple[bool, bool, bool]:
     if finding.walk is None:
-        return has_confirmed_cause(finding.chain), False, bool(finding.chain)
+        return False, False, False
     cause = finding.walk.cause
     return bool(cause and cause.is_confirmed), cause is not None, True
 
@@ -102,7 +101,7 @@ def failing_hop(summary: IncidentSummary, *, is_brief: bool = False) -> list[str
     """
     walk = leading_walk(summary.findings)
     if walk is None:
-        return _stored_text(summary)
+        return []
     is_shown_by_check = summary.cause is not None and summary.cause.finding is not None
     added = [] if is_brief and is_shown_by_check else _additions(walk, summary, is_brief=is_brief)
     hop = _route(walk, summary) if _repeats_cause(walk, summary) else walk.failing_hop
@@ -136,13 +135,7 @@ def _route(walk: RequestWalk, summary: IncidentSummary) -> str:
 def all_hops(summary: IncidentSummary) -> list[str]:
     """Return all tests of the walk, and what the walk adds to the stated cause."""
     walk = leading_walk(summary.findings)
-    return [*walk.hops, *_additions(walk, summary)] if walk is not None else _stored_text(summary)
-
-
-def _stored_text(summary: IncidentSummary) -> list[str]:
-    is_confirmed = bool(summary.suspects) and summary.suspects[0].is_confirmed
-    hops = request_path(summary.findings, is_confirmed=is_confirmed)
-    return [it for it in hops if not (summary.is_over and it.startswith(_NEXT))]
+    return [*walk.hops, *_additions(walk, summary)] if walk is not None else []
 
 
 def _additions(walk: RequestWalk, summary: IncidentSummary, *, is_brief: bool = False) -> list[str]:

@@ -18,7 +18,6 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared import command_rules
 from controlroom.shared.incidents import DisplayedIncident, incident_name
-from engine.stream import legacy_rows
 from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.incident_status import (
     describe_interval,
@@ -178,7 +177,7 @@ def _chart_lines(
 
 def _headline(brief: IncidentBrief, width: int, *, is_short: bool) -> list[str]:
     """Wrap the headline. If ``is_short`` and the cause below repeats it, cut it to one line."""
-    cause = (brief.problem or legacy_rows.problem(brief.cause)).casefold()
+    cause = brief.problem.casefold()
     if is_short and cause and cause in brief.headline.casefold():
         return [fit_to_width(clean(brief.headline), width).rstrip()]
     return wrap_exact(brief.headline, width)

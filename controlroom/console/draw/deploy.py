@@ -20,7 +20,7 @@ from controlroom.console.draw.text import (
     wrapped,
 )
 from controlroom.shared.deploys import environment_rows
-from controlroom.shared.row_accessors import deploy_failed, has_drifted, split_health
+from controlroom.shared.row_accessors import deploy_failed, split_health
 from engine.stream.labels import drift_label
 from engine.stream.state import DeployRow, Health, LlmCosts, ScreenState
 
@@ -141,7 +141,7 @@ def _cells(row: DeployRow) -> dict[str, TextSpan]:
     role = (
         TextRole.BROKEN if deploy_failed(row) else TextRole.ACCENT if row.busy else TextRole.PLAIN
     )
-    drifted = has_drifted(row)
+    drifted = row.drifted
     return {
         "environment": TextSpan(clean(row.environment), TextRole.STRONG),
         "health": health_span(row.health)

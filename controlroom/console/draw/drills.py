@@ -18,7 +18,6 @@ from controlroom.console.draw.text import (
     table_line,
 )
 from controlroom.shared.drills import DrillChoice
-from controlroom.shared.row_accessors import drill_passed
 from engine.core.installation import COMMAND
 from engine.stream.state import DrillRow, DrillTimes, FinishedDrill
 
@@ -99,7 +98,7 @@ def progress_lines(row: DrillRow, now_ms: int, width: int, zone: tzinfo | None) 
             )
         lines = paragraph(status, width, TextRole.ACCENT)
     elif row.last:
-        lines = paragraph(row.last, width, TextRole.OK if drill_passed(row) else TextRole.BROKEN)
+        lines = paragraph(row.last, width, TextRole.OK if row.passed else TextRole.BROKEN)
     elif not row.finished:
         return paragraph(f"No drill has run yet. {_ABOUT}", width, TextRole.DIM)
     else:

@@ -26,7 +26,6 @@ from controlroom.console.draw.text import (
     wrap_exact,
 )
 from controlroom.shared.incidents import brief_of, name_of, open_incidents
-from controlroom.shared.row_accessors import suspect_of
 from engine.stream.incident_status import duration_label
 from engine.stream.mutes import describe_mute, labelled_mute
 from engine.stream.service_status import host_health, service_traffic
@@ -76,7 +75,7 @@ def service_lines(
     state: ScreenState, width: int, visible: range | None = None
 ) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table of services. Rows outside ``visible`` are placeholders, to save CPU time."""
-    suspects = {suspect_of(row) for row in open_incidents(state)} & state.services.keys()
+    suspects = {row.suspect for row in open_incidents(state)} & state.services.keys()
     has_notes = bool(suspects) or any(it.note or it.worked_on for it in state.services.values())
     columns = _service_columns(state, width, has_notes)
     lines = [

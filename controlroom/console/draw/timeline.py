@@ -13,7 +13,6 @@ from controlroom.console.draw.text import (
     fit_to_width,
     wrapped,
 )
-from controlroom.shared.row_accessors import verdict_of
 from engine.stream.event_kinds import short_timeline
 from engine.stream.labels import author_label, event_label, event_text
 from engine.stream.state import UNVERIFIED_STATUS, TimelineEntry
@@ -63,7 +62,7 @@ def mark_of(entry: TimelineEntry) -> tuple[str, TextRole]:
     if entry.kind == "closed" and entry.text == UNVERIFIED_STATUS:
         return "■", TextRole.WARN
     if entry.kind == "assessed":
-        return _VERDICTS.get(verdict_of(entry), ("·", TextRole.DIM))
+        return _VERDICTS.get(entry.outcome, ("·", TextRole.DIM))
     return _MARKS.get(entry.kind, ("·", TextRole.DIM))
 
 

@@ -15,7 +15,6 @@ from controlroom.console.investigation_screen import InvestigationScreen
 from controlroom.console.panel import Panel
 from controlroom.console.view import View, ViewContext
 from controlroom.shared.incidents import DisplayedIncident, incidents_of
-from controlroom.shared.row_accessors import suspect_of
 from engine.stream.opinions import ModelOpinion
 from engine.stream.queries import IncidentQuery, QueryFailed
 from engine.stream.state import ScreenState
@@ -173,7 +172,7 @@ class IncidentView(View):
         is_named = bool(shown.brief.declared_by) and row.cause_status != "confirmed"
         names = (
             *([subject] if is_named else []),
-            *(suspect_of(row), row.target, subject, shown.brief.impact_service),
+            *(row.suspect, row.target, subject, shown.brief.impact_service),
         )
         return next((it for it in names if it and it in self.context.store.shown.services), "")
 

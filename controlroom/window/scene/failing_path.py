@@ -8,7 +8,6 @@ from collections import defaultdict, deque
 from itertools import pairwise
 from typing import NamedTuple
 
-from controlroom.shared.row_accessors import suspect_of
 from controlroom.window.scene.map_objects import FloorRows, floor_rows, kind_and_name
 from engine.stream.service_status import WARN_SHARE
 from engine.stream.state import Health, IncidentRow, LinkRow, ScreenState
@@ -46,7 +45,7 @@ NO_PATH = FailingPath()
 def failing_path(state: ScreenState) -> FailingPath:
     """Return the path of the displayed incident, or ``NO_PATH`` if the state shows none."""
     row = state.incident
-    if row is None or row.closed_ms or suspect_of(row) not in state.services:
+    if row is None or row.closed_ms or row.suspect not in state.services:
         return NO_PATH
     floor = floor_rows(state)
     cause = _cause(row, floor)
@@ -56,7 +55,7 @@ def failing_path(state: ScreenState) -> FailingPath:
     routes = [
         it
         for it in _routes(floor, entries, cause)
-        if suspect_of(row) in it and _follows_site(state, it)
+        if row.suspect in it and _follows_site(state, it)
     ]
 
     def rank(route: _Route) -> tuple[int, int]:
@@ -74,7 +73,7 @@ def cause_word(row: IncidentRow) -> str:
 
 def _cause(row: IncidentRow, floor: FloorRows) -> str:
     """Return the suspect, or the external dependency that its finding is about."""
-    suspect = suspect_of(row)
+    suspect = row.suspect or ""
     external = f"external:{row.finding.object.name}" if row.finding is not None else ""
     return external if f"{suspect}>{external}" in floor.links else suspect
 

@@ -6,8 +6,7 @@ live. An effect is always drawn after its cause, and never before it happened.
 
 from typing import NamedTuple
 
-from controlroom.shared.row_accessors import parse_operation, suspect_of, target_of
-from controlroom.shared.row_accessors import quarantined_agents as quarantined_agents
+from controlroom.shared.row_accessors import parse_operation
 from engine.stream.state import Health, ScreenState
 
 FLY_S = 0.7
@@ -124,7 +123,7 @@ def compute_incident_timing(t_s: float, state: ScreenState) -> IncidentTiming | 
         carried_s=carried_s,
         acted_s=max(acted_s, carried_s) if acted_s >= decided_s and acted_s < NEVER else NEVER,
         outcome=_outcome(state, shift, decided_s),
-        target=target_of(row, state),
+        target=row.target or "",
     )
 
 
@@ -160,7 +159,7 @@ def _outcome(state: ScreenState, shift: float, decided_s: float) -> str:
 def _suspect(state: ScreenState) -> str:
     row = state.incident
     assert row is not None
-    if (name := suspect_of(row)) in state.services:
+    if (name := row.suspect or "") in state.services:
         return name
     for site in state.sites.values():
         if site.incident == row.key and site.failing_services:

@@ -5,7 +5,6 @@ import numpy as np
 from controlroom.window.scene.bands import Bands
 from controlroom.window.scene.fleet import FleetLayout
 from controlroom.window.scene.palette import WARN
-from engine.stream import legacy_rows
 from engine.stream.state import ScreenState
 
 __all__ = ["drill"]
@@ -19,8 +18,7 @@ def drill(plan: FleetLayout, state: ScreenState, bands: Bands) -> str:
     row = state.drill
     if row is None or not row.running:
         return ""
-    target = legacy_rows.drill_target(row, plan.names) if row.target is None else row.target
-    name = target if target in plan.names else ""
+    name = row.target if row.target and row.target in plan.names else ""
     if name:
         radius = plan.size * 1.55
         foot = plan.places[plan.row_of[name]] + np.array((0.0, 0.0, 0.02), np.float32)

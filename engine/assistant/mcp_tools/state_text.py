@@ -15,7 +15,6 @@ from engine.incidents.diagnostics.wording import (
     when,
 )
 from engine.incidents.postmortem.wording import describe_status
-from engine.stream import legacy_rows
 from engine.stream.briefs import IncidentBrief
 from engine.stream.changes import SHORT_ID_CHARS
 from engine.stream.past_incidents import PastIncident
@@ -98,8 +97,7 @@ def brief_lines(brief: IncidentBrief) -> Iterator[str]:
         ("State", brief.state),
         ("Impact", brief.impact),
         ("Cause according to the agents", brief.cause),
-        # The change tool has the diff, without the values of environment variables.
-        *(("Evidence", it) for it in brief.evidence if not legacy_rows.is_diff(it)),
+        *(("Evidence", it) for it in brief.evidence),
         *(("Changed", it) for it in brief.what_changed),
         *(("Fix (proposed or applied)", it.text) for it in brief.fix),
         *((f"Note by {it.author}", it.text) for it in brief.notes),

@@ -18,6 +18,7 @@ from engine.core.io.shared_files import checked_database
 from engine.core.io.sqlite_files import open_rebuildable, open_sqlite_readonly
 from engine.core.redaction.values import mask_urls
 from engine.core.types import ChangeKind, ChangeVerdict, Digest, Figure
+from engine.migrations import stored_rows
 
 MAX_ROW_BYTES = 1 << 20
 """An entry with the longest diff needs less than a tenth of this."""
@@ -139,6 +140,7 @@ def _rows(path: Path, query: str, values: Sequence[object] = ()) -> list[Any]:
         names = {name for (name,) in database.execute("SELECT name FROM sqlite_schema")}
         if "changes_by_service" not in names:
             return []
+        stored_rows.read_as_migrated(database, stored_rows.CHANGE_LOG)
         prefix = "" if "rollbacks" in names else _NO_ROLLBACKS
         return database.execute(prefix + query, values).fetchall()
 
@@ -202,6 +204,7 @@ class ChangeLog:
         self._database = sqlite3.connect(checked_database(path), isolation_level=None)
         try:
             self._database.executescript(_SCHEMA)
+            stored_rows.migrate(self._database, stored_rows.CHANGE_LOG)
         except sqlite3.Error:
             self._database.close()
             raise

@@ -13,7 +13,6 @@ from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.wording import why
 from engine.summary.findings import is_symptom, sites_with_error_page
 from engine.summary.formatting import (
-    anomalies_of,
     capitalize_first,
     describe_losses,
     describe_no_impact,
@@ -100,7 +99,7 @@ def _symptom(account: IncidentSummary) -> str:
         return capitalize_first(
             describe_what_fails(account.felt, over=account.is_over), service_names(account)
         )
-    seen = next((it.current for it in anomalies_of(account)), "") or describe_problem(account)
+    seen = next((it.current for it in account.anomalies), "") or describe_problem(account)
     return capitalize_first(seen, service_names(account))
 
 

@@ -21,7 +21,6 @@ from engine.incidents.views.operation_text import actions_in_words
 from engine.incidents.views.plan_details import PlanDetails
 from engine.notify.engine_status import EscalationAlarm
 from engine.notify.message import to_plain_line
-from engine.stream import legacy_rows
 from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import state_label
@@ -369,5 +368,5 @@ def _notes(timeline: Sequence[TimelineEntry]) -> Iterator[IncidentNote]:
     for it in timeline:
         if it.kind == "noted":
             yield IncidentNote(it.at_ms, it.who, it.text)
-        elif it.kind == "remarked":
-            yield IncidentNote(it.at_ms, *(it.note or legacy_rows.author_and_note(it)))
+        elif it.note is not None:
+            yield IncidentNote(it.at_ms, *it.note)

@@ -12,7 +12,6 @@ from engine.changes.model import ChangeReport
 from engine.checks.model import CheckReport
 from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
-from engine.core.legacy_text import limitation_in
 from engine.core.limitation import Limitation
 from engine.core.types import InstanceId, RestartService, ServiceName
 from engine.remediation.resources.bindings import Binding, supports
@@ -170,10 +169,9 @@ def unseen_changes(reports: Iterable[ChangeReport]) -> dict[str, Limitation]:
     """Return why a machine cannot see some changes, by the name of the UI row."""
     rows = {}
     for report in reports:
-        limitations = report.limitations or tuple(map(limitation_in, report.unreadable))
-        for number, limitation in enumerate(limitations, 1):
+        for number, limitation in enumerate(report.limitations, 1):
             name = f"{CHECK_SOURCE_PREFIX}changes" + (f" on {report.node}" if report.node else "")
-            name += f" ({number})" if len(limitations) > 1 else ""
+            name += f" ({number})" if len(report.limitations) > 1 else ""
             rows[name] = limitation
     return dict(list(rows.items())[:MAX_UNAVAILABLE_CHECKS])
 

@@ -5,7 +5,6 @@ from enum import IntEnum
 
 from engine.core.installation import COMMAND
 from engine.core.types import MuteOrigin
-from engine.stream import legacy_rows
 from engine.stream.incident_status import duration_label, state_label
 from engine.stream.labels import status_label
 from engine.stream.mutes import describe_mute, labelled_mute
@@ -95,10 +94,7 @@ def status_lines(state: ScreenState) -> Iterator[str]:
         ],
         "notices": list(state.notices),
         "left out": list(system_map.omissions),
-        "not checked": [
-            f"{it.unchecked or legacy_rows.unchecked(it)}. {it.remedy}"
-            for it in state.gaps.values()
-        ],
+        "not checked": [f"{it.unchecked or it.summary}. {it.remedy}" for it in state.gaps.values()],
     }
     for title, lines in sections.items():
         if lines:

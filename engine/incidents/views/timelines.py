@@ -51,6 +51,7 @@ from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
 from engine.incidents.views.later_text import external_author
 from engine.incidents.views.operation_text import describe
 from engine.incidents.views.timeline_fields import convicted_by, outcome_of, subjects_of, title_of
+from engine.migrations import stored_rows
 from engine.remediation.resources.bindings import Binding
 from engine.stream.labels import required_votes
 from engine.stream.listed_operations import ListedOperation
@@ -115,6 +116,13 @@ def _current_fields(listed: Iterable[str]) -> tuple[str, ...]:
     """Return the fields of a type for which a snapshot has ``listed``."""
     fields = tuple(listed)
     return TimelineEntry.__struct_fields__ if fields == _RELEASED_ENTRY_FIELDS else fields
+
+
+def _migrated(entry: TimelineEntry) -> TimelineEntry:
+    """Return a snapshot's entry with the fields that the release which stored it may have lacked."""
+    if entry.title or entry.note:
+        return entry
+    return replace(entry, **stored_rows.missing_timeline_fields(entry.kind, entry.who, entry.text))
 
 
 class IncidentTimelines:
@@ -315,6 +323,8 @@ class IncidentTimelines:
         self._reports, self._applied = {}, {}
         for name, part in zip(names, parts, strict=True):
             setattr(self, name, part)
+        for key, timeline in self._timelines.items():
+            self._timelines[key] = deque(map(_migrated, timeline), maxlen=timeline.maxlen)
         told = {
             row: LaneEvent(Lane.TIMELINE, key, timeline=row)
             for key, timeline in self._timelines.items()

@@ -5,7 +5,6 @@ from collections.abc import Iterable
 from engine.changes.machine.subjects import HOST
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.service_changes import changes_reverted_by
-from engine.core.legacy_text import is_version_summary
 from engine.core.types import RemediationPlan, RevertChange
 from engine.notify.message import to_plain_line
 from engine.stream.changes import ShownChange
@@ -54,9 +53,6 @@ def _undo_phrase(change: ShownChange, release_name: str = "the release") -> str:
     )
     if change.service == HOST:
         return f"restore the owner and mode of {name} (from {new} to {old})"
-    is_version_change = change.is_version_change
-    if is_version_change is None:
-        is_version_change = is_version_summary(change.summary, change.new_version)
-    if old and new and is_version_change:
+    if old and new and change.is_version_change:
         return f"roll {release_name if is_named_release(change) else name} back from {new} to {old}"
     return f"undo “{to_plain_line(change_clause(change), MAX_EDIT_CHARS)}”"

@@ -1,4 +1,4 @@
-"""The UI works with reworded texts, and with older engines that send only text."""
+"""The UI works with reworded texts."""
 
 from collections.abc import Callable
 
@@ -16,7 +16,7 @@ from engine.core.types import Digest
 from engine.remediation.actuator.socket_reply import format_refusal, parse_reply
 from engine.stream.commands import Operator
 from engine.stream.connection import LinkEvent
-from engine.stream.state import DeployRow, DrillRow, Health, ScreenState, TimelineEntry
+from engine.stream.state import DrillRow, TimelineEntry
 from engine.stream.wire import CommandReply
 from tests.cluster_harness import OPERATOR, signer_of
 from tests.incident_states import calm, story
@@ -28,25 +28,11 @@ def entry(kind: str, text: str, outcome: str = "", *about: str) -> TimelineEntry
     return TimelineEntry(1, 1, kind, "diagnosis-1", text, outcome, about)
 
 
-def environment(drift: str, *, drifted: bool | None) -> DeployRow:
-    return DeployRow(
-        "dev", "", Health.OK, "done", False, 1, "", 0, 1, "", False, "", "", 0, drift,
-        drifted=drifted,
-    )  # fmt: skip
+def test_a_quarantined_agent_is_recognised_whatever_the_notice_says() -> None:
+    agents = {name: replace(row, convicted=name == LIAR) for name, row in calm().agents.items()}
+    state = replace(calm(), agents=agents, notices=("nobody is convicted",))
 
-
-def judged(*, reworded: bool) -> ScreenState:
-    """Return a state with a quarantined agent, marked by its column or only by an older engine's text."""
-    state = calm()
-    if not reworded:
-        return replace(state, notices=(f"{LIAR} is convicted",))
-    agents = {name: replace(row, convicted=name == LIAR) for name, row in state.agents.items()}
-    return replace(state, agents=agents, notices=(f"proof against {LIAR}", "nobody is convicted"))
-
-
-@pytest.mark.parametrize("reworded", [True, False])
-def test_a_quarantined_agent_is_recognised_whatever_the_notice_says(reworded: bool) -> None:
-    assert row_accessors.quarantined_agents(judged(reworded=reworded)) == (LIAR,)
+    assert row_accessors.quarantined_agents(state) == (LIAR,)
 
 
 @pytest.mark.parametrize(
@@ -54,17 +40,15 @@ def test_a_quarantined_agent_is_recognised_whatever_the_notice_says(reworded: bo
     [
         (entry("assessed", "yes, 0.93", "accept"), "accept"),
         (entry("assessed", "accepting this would be wrong", "reject"), "reject"),
-        (entry("assessed", "accept 0.93: payments liveness +4.2"), "accept"),
         (entry("noted", "accept it, please"), ""),
     ],
 )
 def test_a_vote_is_counted_whatever_it_says(said: TimelineEntry, verdict: str) -> None:
-    assert row_accessors.verdict_of(said) == verdict
     assert row_accessors.accepts(said) == (verdict == "accept")
 
 
 def test_a_vote_is_drawn_whatever_it_says() -> None:
-    assert mark_of(entry("assessed", "no", "accept")) == mark_of(entry("assessed", "accept 0.9"))
+    assert mark_of(entry("assessed", "no", "accept")) != mark_of(entry("assessed", "no", "reject"))
 
 
 @pytest.mark.parametrize(
@@ -72,7 +56,7 @@ def test_a_vote_is_drawn_whatever_it_says() -> None:
     [
         (entry("closed", "all is back to habit", "recovered"), True),
         (entry("closed", "recovered", "handed over"), False),
-        (entry("closed", "subsided"), True),
+        (entry("closed", "", "subsided"), True),
     ],
 )
 def test_an_end_is_good_whatever_it_says(said: TimelineEntry, well: bool) -> None:
@@ -81,15 +65,8 @@ def test_an_end_is_good_whatever_it_says(said: TimelineEntry, well: bool) -> Non
     assert (cue.caption.title == "The incident is resolved") == well
 
 
-@pytest.mark.parametrize(
-    "said",
-    [
-        entry("convicted", "two tales are signed", "", LIAR),
-        entry("convicted", f"{LIAR}: equivocation"),
-    ],
-)
-def test_a_caption_names_the_quarantined_agent_whatever_the_entry_says(said: TimelineEntry) -> None:
-    (cue,) = cues([TimelineMark(0.0, said, "")])
+def test_a_caption_names_the_quarantined_agent_whatever_the_entry_says() -> None:
+    (cue,) = cues([TimelineMark(0.0, entry("convicted", "two tales are signed", "", LIAR), "")])
 
     assert cue.caption.title == f"{LIAR} is proven faulty"
 
@@ -128,27 +105,12 @@ def test_suspect_and_target_are_known_whatever_cause_and_plan_say() -> None:
     [
         (DrillRow(False, last="✖ is only a glyph", passed=True), True),
         (DrillRow(False, last="it was not mended", passed=False), False),
-        (DrillRow(False, last="✖ FAILED  kill-payments"), False),
-        (DrillRow(False, last="✓ passed  kill-payments"), True),
     ],
 )
 def test_a_drill_is_good_news_whatever_its_line_says(row: DrillRow, good: bool) -> None:
     assert drills.finished_drill(calm(), replace(calm(), drill=row)) == drills.DrillResultMessage(
         row.last, good
     )
-
-
-@pytest.mark.parametrize(
-    ("row", "drifted"),
-    [
-        (environment("nothing", drifted=False), False),
-        (environment("none", drifted=True), True),
-        (environment("Api", drifted=None), True),
-        (environment("not looked at", drifted=None), False),
-    ],
-)
-def test_drift_is_seen_whatever_it_is_called(row: DeployRow, drifted: bool) -> None:
-    assert row_accessors.has_drifted(row) == drifted
 
 
 class Desk:
@@ -186,10 +148,3 @@ def test_what_is_granted_is_no_refusal(line: str) -> None:
 def test_a_peer_that_exits_before_replying_has_not_answered() -> None:
     with pytest.raises(ConnectionError):
         parse_reply("")
-
-
-def test_the_title_of_an_entry_does_not_depend_on_its_text() -> None:
-    older = TimelineEntry(1, 1, "proposed", "resolution-1", "restart web (pid 7); low risk")
-    newer = replace(older, text="Reworded (at length); entirely", title="restart web")
-
-    assert row_accessors.title_of(older) == row_accessors.title_of(newer) == "restart web"

@@ -130,7 +130,8 @@ def test_an_action_that_was_not_done_is_not_captioned_as_done() -> None:
 
 def test_a_quarantine_gets_a_caption_and_unknown_kinds_do_not() -> None:
     def mark(kind: str, text: str) -> TimelineMark:
-        return TimelineMark(1.0, TimelineEntry(0, 1, kind, "council", text), "shop/checkout#1")
+        entry = TimelineEntry(0, 1, kind, "council", text, about=("detection-1",))
+        return TimelineMark(1.0, entry, "shop/checkout#1")
 
     (cue,) = cues([mark("noted", "hello"), mark("convicted", "detection-1: two PREPAREs")])
 

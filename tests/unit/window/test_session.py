@@ -145,7 +145,7 @@ def test_agents_are_visited_in_turn() -> None:
         ("link:orders>payments", "orders → payments"),
         ("role:detection", "detection × 1"),
         ("actuator", "only with a certificate"),
-        ("incident", "payments crash 0.97"),
+        ("incident", "suspected: payments crashed"),
     ],
 )
 def test_the_drawer_shows_the_known_details(thing: str, said: str) -> None:

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from engine.assistant.mcp_tools.formatting import format_fleet_state
 from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
@@ -240,6 +241,7 @@ def test_a_notification_takes_the_duration_from_the_access_log_if_probes_saw_les
 def test_a_closed_incident_does_not_speak_of_the_last_seconds() -> None:
     route = FindingObject("route", "GET /orders")
     finding = ShownFinding("", "traffic.route_errors", route, "9 failed in the last 44 s.")
+    finding = replace(finding, past_summary="9 failed within 44 s.")
 
     assert as_past(finding).summary == "9 failed within 44 s."
     assert failing_routes([finding]) == ["GET /orders"]

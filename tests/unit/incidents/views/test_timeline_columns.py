@@ -45,4 +45,4 @@ def test_a_snapshot_from_before_these_columns_is_still_used():
     restored.resume(msgspec.msgpack.encode(older))
 
     last = restored.timeline(CHECKOUT)[-1]
-    assert (last.text, last.note) == ("Eve (Slack): on it", None)
+    assert (last.text, last.note) == ("Eve (Slack): on it", ("Eve (Slack)", "on it"))

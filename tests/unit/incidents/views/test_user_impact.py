@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from controlroom.shared.user_health import user_facing_health
 from engine.checks.model import CheckReport, CollectorStatus
+from engine.core.limitation import Limitation
 from engine.incidents.views import Projection
 from engine.incidents.views.brief_writer import BriefWriter
 from engine.incidents.views.coverage import unavailable_check_rows
@@ -48,10 +49,9 @@ def test_users_are_not_called_healthy_while_their_requests_cannot_be_counted():
     site = Screen()
     site.find(DISK, PROXY)
     site.run(6)
-    error = "The access log /var/log/a.log is on a full filesystem. Free space there."
-    status = CollectorStatus(
-        name="requests", checks=("traffic.route_errors",), service=PROXY, error=error
-    )
+    why = Limitation("The access log /var/log/a.log is on a full filesystem", "Free space there.")
+    status = CollectorStatus(name="requests", checks=("traffic.route_errors",), service=PROXY)
+    status = status.because(why)
     state = site.state(sources=unavailable_check_rows([CheckReport(at_ms=1, collectors=(status,))]))
     assert user_facing_health(state).health is Health.UNKNOWN
     assert state.incident.brief.impact == (

@@ -349,7 +349,7 @@ def test_an_approval_request_names_all_that_is_undone_and_the_migration() -> Non
     release, config = site.deploy(breaks_one_page), site.change(WEB, ChangeKind.CONFIG)
     asks = IncidentStatus.AWAITING_APPROVAL
     site.run_until(lambda: site.incidents and site.incidents[-1].status is asks, 120)
-    versions = {"old_version": "shop:41", "new_version": "shop:42"}
+    versions = {"old_version": "shop:41", "new_version": "shop:42", "is_version_change": True}
     impact.change_history = changes = history(
         described(release, "image", "The image changed from shop:41 to shop:42", **versions),
         described(config, "/etc/a.conf", "The file /etc/a.conf changed"),

@@ -7,7 +7,13 @@ from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorF
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.core.types import FaultKind
 from engine.summary.formatting import headline, short_headline
-from engine.summary.model import IncidentSummary, PrecedingChange, SuspectedCause, UserImpact
+from engine.summary.model import (
+    AnomalyTexts,
+    IncidentSummary,
+    PrecedingChange,
+    SuspectedCause,
+    UserImpact,
+)
 
 OPEN = IncidentSummary("shop/orders#1", "open", "orders")
 
@@ -80,12 +86,16 @@ def test_the_orchestrators_reason_for_a_hang_outranks_a_log_line() -> None:
     )
 
 
+def anomaly(text: str) -> tuple[AnomalyTexts]:
+    return (AnomalyTexts(text, text, text),)
+
+
 @pytest.mark.parametrize(
     "summary",
     [
         replace(OPEN, suspects=(SuspectedCause("nginx", FaultKind.CRASH, is_sure=True),)),
-        replace(OPEN, signs=("nginx is logging errors",), anomalous_services=("nginx",)),
-        replace(OPEN, signs=("nginx→orders traffic is outside the normal range",)),
+        replace(OPEN, anomalies=anomaly("nginx is logging errors"), anomalous_services=("nginx",)),
+        replace(OPEN, anomalies=anomaly("nginx→orders traffic is outside the normal range")),
         replace(OPEN, subject="nginx", declared_title="nginx is slow", declared_by="ana"),
         replace(OPEN, subject="nginx-app1", subject_label="nginx on app1"),
     ],

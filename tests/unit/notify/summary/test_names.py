@@ -47,7 +47,7 @@ def test_a_finding_names_its_node_once_and_keeps_quotations(service, summary, st
 def test_the_map_shows_the_label_and_the_role():
     row = ServiceRow("pg", Health.OK, "", 0, 0, 0, 0, place="db", service="pg", role="primary")
     state = ScreenState(services={"pg": row})
-    line = MapLine("", "service", "pg", "port 5432; on node db")
+    line = MapLine("", "service", "pg", "port 5432; on node db", "port 5432")
     assert line_texts(state, line) == ("pg on db", "primary; port 5432")
     assert row_named(state.services, "pg@db") == row_named(state.services, "pg-db") == row
     assert row_named(state.services, "pg@db2") is None

@@ -1,0 +1,1 @@
+"""One-time conversions of what earlier releases have stored."""
