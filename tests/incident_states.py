@@ -5,6 +5,8 @@ The states are plain values, built frame by frame as an engine publishes them.
 
 from msgspec.structs import replace
 
+from engine.stream.briefs import FixStep, IncidentBrief
+from engine.stream.incident_status import state_label
 from engine.stream.state import (
     AgentRow,
     Health,
@@ -226,7 +228,12 @@ def certified(state: ScreenState) -> ScreenState:
 def acted(state: ScreenState) -> ScreenState:
     """Return the state after the actuator has executed the plan."""
     assert state.incident is not None
-    incident = replace(state.incident, status="acted", version=state.incident.version + 1)
+    incident = replace(
+        state.incident,
+        status="acted",
+        version=state.incident.version + 1,
+        undo=(FixStep("undo the restart"),),
+    )
     return _step(
         replace(state, incident=incident), ("acted", "actuator", "step 0 done, now pid 4242")
     )
@@ -339,6 +346,21 @@ def _entry(at_ms: int, number: int, kind: str, who: str, text: str) -> TimelineE
     return entry
 
 
+def with_brief(row: IncidentRow) -> IncidentRow:
+    """Return ``row`` with a brief that repeats its columns."""
+    brief = IncidentBrief(
+        headline=row.title,
+        state=state_label(row.shown_status),
+        cause=f"{row.cause_status}: {row.cause}" if row.cause else "",
+        fix=(FixStep(row.plan),) if row.plan else (),
+        risk=f"{row.risk}; affects {', '.join(row.blast_radius)}" if row.plan else "",
+        votes=f"{row.accepts} for, {row.rejects} against, {row.threshold} needed"
+        if row.plan
+        else "",
+    )
+    return replace(row, brief=brief)
+
+
 def _step(state: ScreenState, *entries: tuple[str, str, str]) -> ScreenState:
     """Return ``state`` 400 ms later, with ``entries`` in its timeline and in one ledger batch."""
     assert state.swarm is not None
@@ -349,6 +371,7 @@ def _step(state: ScreenState, *entries: tuple[str, str, str]) -> ScreenState:
     return replace(
         state,
         at_ms=at_ms,
+        incident=state.incident and with_brief(state.incident),
         swarm=replace(state.swarm, executed=number),
         agents={key: replace(row, executed=number) for key, row in state.agents.items()},
         timeline=(*state.timeline, *rows),

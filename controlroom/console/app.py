@@ -343,9 +343,7 @@ class ConsoleApp(App[ExitChoice]):
             "Undo this action?",
             "undo",
             lambda by, shown, now: by.undo(shown, now),
-            "The undo runs the steps above."
-            if steps
-            else "The fix above is what ran. The undo reverses it, if that is possible.",
+            "The undo runs the steps above.",
             steps,
         )
 

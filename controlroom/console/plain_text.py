@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from controlroom.shared.drills import finished_drill
 from controlroom.shared.incidents import UNCONFIRMED, incident_name, incidents_of, name_of
 from controlroom.shared.recording_player import StreamSource
-from controlroom.shared.row_accessors import cause_text
 from controlroom.shared.user_health import user_facing_health
 from engine.stream.connection import (
     Connected,
@@ -183,18 +182,6 @@ def _about_incident(old: ScreenState, new: ScreenState) -> list[tuple[int, str, 
             facts.append((new.at_ms, "blamed" if is_blamed else "changes", text))
     if now.undo_step and (before is None or before.undo_step != now.undo_step):
         facts.append((new.at_ms, "to undo", now.undo_step))
-    finding = now.finding
-    if finding is not None and not now.closed_ms and now.brief is None:
-        known = (before.finding.id, before.cause_status) if before and before.finding else None
-        if known != (finding.id, now.cause_status):
-            is_cause = finding.statement == now.cause
-            facts.append(
-                (
-                    new.at_ms,
-                    *(("cause", cause_text(now)) if is_cause else ("finding", finding.statement)),
-                )
-            )
-            facts += [(new.at_ms, "run", finding.next_command)] if finding.next_command else []
     if now.log_line and not now.closed_ms and (before is None or before.log_line != now.log_line):
         at_ms = now.log_ms or new.at_ms
         facts.append((at_ms, "log", now.log_line))

@@ -44,13 +44,9 @@ def can_refuse(state: ScreenState) -> bool:
 def can_undo(state: ScreenState) -> bool:
     """Check whether the operator can request an undo of the displayed incident's plan.
 
-    That is possible if a step that has an undo has run. An older engine does not report that, so
-    any plan that a quorum of agents has signed then counts.
+    That is possible if a step that has an undo has run.
     """
-    incident = state.incident
-    if incident is not None and incident.undo is not None:
-        return bool(incident.undo)
-    return incident is not None and bool(incident.certificate) and bool(incident.plan_digest)
+    return state.incident is not None and bool(state.incident.undo)
 
 
 def can_take_over(state: ScreenState) -> bool:

@@ -4,8 +4,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from controlroom.shared.row_accessors import cause_text
-from engine.stream.briefs import SEVERITY_NAMES, FixStep, IncidentBrief
+from engine.stream.briefs import SEVERITY_NAMES, IncidentBrief
 from engine.stream.incident_status import state_label
 from engine.stream.queries import IncidentDetails
 from engine.stream.state import IncidentRow, ScreenState, TimelineEntry, TrendRow
@@ -35,26 +34,8 @@ def with_incident(state: ScreenState, key: str) -> ScreenState:
 
 
 def brief_of(row: IncidentRow) -> IncidentBrief:
-    """Return the incident's brief. For an engine that sends none, copy the row's older columns."""
-    if row.brief is not None:
-        return row.brief
-    finding = row.finding
-    affected = ", ".join(row.blast_radius) or "no other service"
-    return IncidentBrief(
-        headline=row.title,
-        state=state_label(row.shown_status),
-        cause=cause_text(row),
-        evidence=(finding.statement,) if finding and finding.statement != row.cause else (),
-        what_changed=row.what_changed or (),
-        fix=(FixStep(row.plan),) if row.plan else (),
-        risk=f"{row.risk}; affects {affected}" if row.plan and row.risk else "",
-        warnings=tuple(it for it in (row.irreversible, row.held) if it),
-        next_step=row.undo_step or "",
-        next_command=finding.next_command if finding and not row.closed_ms else "",
-        votes=f"{row.accepts} for, {row.rejects} against, {row.threshold} needed"
-        if row.plan
-        else "",
-    )
+    """Return the incident's brief, or only its title and state if it has none."""
+    return row.brief or IncidentBrief(row.title, state_label(row.shown_status))
 
 
 def incident_name(key: str, severity: int = 0) -> str:

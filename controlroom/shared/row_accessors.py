@@ -27,11 +27,6 @@ def quarantined_agents(state: ScreenState) -> tuple[str, ...]:
     return tuple(agent.id for agent in state.agents.values() if agent.convicted)
 
 
-def cause_text(row: IncidentRow) -> str:
-    """Return the incident's cause with its status, such as ``confirmed: payments crashed``."""
-    return f"{row.cause_status}: {row.cause}" if row.cause else row.cause_status or ""
-
-
 def plan_title(row: IncidentRow) -> str:
     """Return the steps of an incident's plan without their details."""
     if row.brief is not None and row.brief.fix:

@@ -7,9 +7,10 @@ delays the next one.
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from controlroom.shared.incidents import brief_of
 from controlroom.shared.row_accessors import accepts, closed_as_resolved
 from controlroom.shared.user_health import user_facing_health
-from controlroom.window.cards import cut, headline_of, incident_label
+from controlroom.window.cards import cut, incident_label
 from controlroom.window.scene.incident_timing import CARRY_S, FALL_S, FLY_S, NOT_DONE, UNKNOWN
 from controlroom.window.scene.palette import BAD, GOLD, INK, KINDS, OK, WARN, Colour
 from controlroom.window.timeline import TimelineMark
@@ -168,7 +169,7 @@ def _idle(state: ScreenState) -> Caption:
     if incident is not None and not incident.closed_ms:
         return Caption(
             incident_label(incident),
-            cut(headline_of(incident), 60),
+            cut(brief_of(incident).headline, 60),
             f"{status_label(incident.shown_status)}; {words}",
             BAD,
             SERVICE,

@@ -7,7 +7,7 @@ import textwrap
 from typing import NamedTuple
 
 from controlroom.shared.incidents import brief_of
-from controlroom.shared.row_accessors import cause_text, plan_title
+from controlroom.shared.row_accessors import plan_title
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.scene.failing_path import PathHop, cause_word, failing_path
 from controlroom.window.scene.incident_timing import RESOLVED_SHOWN_S
@@ -111,14 +111,14 @@ def incident_card(state: ScreenState) -> Card:
     if row is None:
         return Card("INCIDENT", (*_no_incident_rows(state), *_slo(state)))
     if _status(row)[1] == OK and 0 < row.closed_ms < state.at_ms - 1_000 * RESOLVED_SHOWN_S:
-        last = (*_labelled("last", headline_of(row), 3), status_row(row, state))
+        last = (*_labelled("last", brief_of(row).headline, 3), status_row(row, state))
         return Card("INCIDENT", (*_no_incident_rows(state), *_slo(state), *last))
     rows: list[Row] = [
         *headline_rows(row),
         status_row(row, state),
         *_slo(state),
     ]
-    if cause := cause_sentence(row):
+    if cause := brief_of(row).cause:
         rows += _labelled("cause", cause, 4)
     rows += path_rows(row, state)
     if row.blamed_changes and row.what_changed:
@@ -174,26 +174,20 @@ def _hop_name(hop: PathHop, state: ScreenState) -> str:
     return (", " if hop.is_failing else " or ").join(names)
 
 
-def headline_of(row: IncidentRow) -> str:
-    """Return the incident's headline, or its title if an older engine sends no headline."""
-    return row.brief.headline if row.brief is not None else row.title
-
-
 def headline_rows(row: IncidentRow) -> list[Row]:
     """Return the incident's headline, in large type unless that takes more than three lines."""
-    lines = _wrap(headline_of(row), 4, HEADLINE_CHARS)
-    return [text(it, large=True) for it in lines] if len(lines) <= 3 else wrapped(headline_of(row))
+    lines = _wrap(brief_of(row).headline, 4, HEADLINE_CHARS)
+    return (
+        [text(it, large=True) for it in lines]
+        if len(lines) <= 3
+        else wrapped(brief_of(row).headline)
+    )
 
 
 def incident_label(row: IncidentRow) -> str:
     """Return ``INCIDENT``, preceded by the incident's severity if it is known."""
-    severity = SEVERITY_NAMES.get(row.brief.severity if row.brief is not None else 0, "")
+    severity = SEVERITY_NAMES.get(brief_of(row).severity, "")
     return f"{severity} INCIDENT".lstrip()
-
-
-def cause_sentence(row: IncidentRow) -> str:
-    """Return the incident's cause and how certain it is, or an empty string if there is none."""
-    return row.brief.cause if row.brief is not None else cause_text(row)
 
 
 def _no_incident_rows(state: ScreenState) -> list[Row]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from controlroom.shared.incidents import brief_of
 from controlroom.shared.row_accessors import concerns
 from controlroom.window.cards import (
     Bar,
@@ -10,7 +11,6 @@ from controlroom.window.cards import (
     CardText,
     Row,
     Sparkline,
-    cause_sentence,
     cut,
     headline_rows,
     incident_label,
@@ -347,10 +347,11 @@ def _incident(state: ScreenState) -> Card | None:
     row = state.incident
     if row is None:
         return None
+    brief = brief_of(row)
     rows: list[Row] = [
         *headline_rows(row),
         status_row(row, state),
-        *(wrapped(row.brief.impact) if row.brief is not None and row.brief.impact else ()),
+        *(wrapped(brief.impact) if brief.impact else ()),
         *path_rows(row, state),
         *(wrapped(f"! {row.held}", WARN) if row.held and not row.closed_ms else ()),
         fact("incident", row.key),
@@ -361,16 +362,15 @@ def _incident(state: ScreenState) -> Card | None:
         fact("risk", row.risk or "–"),
         fact("certificate", row.certificate[:24] or "not yet", GOLD if row.certificate else DIM),
         heading("cause"),
-        *wrapped(cause_sentence(row) or "unknown", most=6),
+        *wrapped(brief.cause or "unknown", most=6),
     ]
-    if row.brief is not None and row.brief.request_path:
+    if brief.request_path:
         rows.append(heading("tests along the request"))
-        for line in row.brief.request_path:
+        for line in brief.request_path:
             rows += wrapped(line.replace("✗", "✖", 1), BAD if "✗" in line[:3] else INK, most=4)
-    findings = row.brief.evidence if row.brief is not None else ()
-    rows += _section("evidence", findings)
+    rows += _section("evidence", brief.evidence)
     rows += _section("what changed", [with_short_paths(it) for it in row.what_changed or ()])
-    rows += _diff_rows(row.brief.diff if row.brief is not None else ())
+    rows += _diff_rows(brief.diff)
     if row.finding is not None and row.finding.next_command:
         rows += [heading("next command"), *wrapped(row.finding.next_command, most=6)]
     if state.slo is not None:

@@ -99,11 +99,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from (_service(row) for row in state.services.values())
     yield from outage_findings(state, now_ms)
     paths = DataPaths(root)
-    match state.swarm and state.swarm.ledger_fault:
-        case (why, remedy):
-            yield DoctorFinding("ledger", DoctorStatus.MISSING, why, remedy)
-        case _:  # An engine of an earlier release has only a notice.
-            yield from ledger_faults(state.notices)
+    yield from ledger_faults(state)
     yield from _swarm(state)
     yield from (_with_release(it, paths, state) for it in _actuator(paths))
     yield from isolation_findings(paths)

@@ -2,23 +2,26 @@
 
 import shlex
 import sqlite3
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 from engine.cli.finding import DoctorFinding, DoctorStatus
-from engine.consensus.ledger.follower import fault_in
 from engine.consensus.ledger.gaps import find_gap, missing_archives
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.stream.state import ScreenState
 
 _NAME = "ledger"
 
 
-def ledger_faults(notices: Iterable[str]) -> Iterator[DoctorFinding]:
-    """Yield a ``doctor`` finding if the engine's status messages report that it cannot write its ledger."""
-    if (fault := fault_in(notices)) is not None:
-        yield DoctorFinding(_NAME, DoctorStatus.MISSING, fault.why, fault.remedy)
+def ledger_faults(state: ScreenState) -> Iterator[DoctorFinding]:
+    """Yield a ``doctor`` finding if the engine reports that it cannot write its ledger."""
+    match state.swarm and state.swarm.ledger_fault:
+        case (why, remedy):
+            yield DoctorFinding(_NAME, DoctorStatus.MISSING, why, remedy)
+        case _:
+            pass
 
 
 def examine_ledger(root: Path) -> Iterator[DoctorFinding]:

@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager, suppress
 
 from engine.stream.connection import LinkEvent, ReconnectPending, StateReceived
-from engine.stream.link import StreamLink
+from engine.stream.link import EngineUnavailable, StreamLink
 from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
@@ -22,18 +22,25 @@ async def connected_link(
     """Yield a link for queries, with the first state that it has received.
 
     Raises:
-        TimeoutError: The engine has sent no state.
+        EngineUnavailable: The engine has sent no state. The message gives the reason.
     """
     first: asyncio.Future[ScreenState] = asyncio.get_running_loop().create_future()
+    reason = "no response"
 
     def take(event: LinkEvent) -> None:
+        nonlocal reason
+        if isinstance(event, ReconnectPending):
+            reason = event.reason
         if isinstance(event, StateReceived) and event.snapshot.state.swarm and not first.done():
             first.set_result(event.snapshot.state)
 
     link = engine.link(take)
     following = asyncio.create_task(link.run())
     try:
-        yield link, await asyncio.wait_for(first, TIMEOUT_S)
+        await asyncio.wait([first], timeout=TIMEOUT_S)
+        if not first.done():
+            raise EngineUnavailable(reason)
+        yield link, first.result()
     finally:
         following.cancel()
         await asyncio.wait([following])

@@ -17,6 +17,7 @@ from engine.cli.service_argument import service_argument
 from engine.core.installation import COMMAND
 from engine.core.redaction import printable
 from engine.stream.inventories import from_answer
+from engine.stream.link import EngineUnavailable
 from engine.stream.local_instances import EngineLocator
 from engine.stream.queries import InventoryQuery, QueryFailed
 from engine.stream.remote import RemoteEngine
@@ -56,9 +57,9 @@ def run(args: argparse.Namespace) -> int:
     )
     try:
         rows, read = asyncio.run(_read(engine, args.service))
-    except TimeoutError:
+    except EngineUnavailable as error:
         raise CommandError(
-            f"the engine does not respond. Run: {COMMAND} doctor", exit_code=INCOMPLETE
+            f"the engine does not respond ({error}). Run: {COMMAND} doctor", exit_code=INCOMPLETE
         ) from None
     control, results = compare_all(rows, read)
     if args.json:

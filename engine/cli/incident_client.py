@@ -24,7 +24,7 @@ class IncidentClient:
         """Return the open incidents, the actions on ``service`` and the progress of a requested plan.
 
         Raises:
-            CommandError: The engine does not respond, or its release is too old.
+            CommandError: The engine does not respond, or its reply is invalid.
         """
         reply = await self._client.ask(IncidentStatusRequest(*self._client.wished(), service, plan))
         try:

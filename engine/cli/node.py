@@ -2,7 +2,6 @@
 
 import argparse
 import sys
-from collections.abc import Iterator
 
 import msgspec
 
@@ -28,7 +27,6 @@ from engine.cli.submit import (
 from engine.config.loader import settings_of
 from engine.consensus.cluster.fleet_changes import remove_node_services
 from engine.consensus.cluster.fleet_manifest import Manifest, Permit
-from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.types import (
@@ -226,23 +224,10 @@ async def _list(where: DataPaths | RemoteEngine, *, as_json: bool) -> None:
         raise CommandError(
             f"the engine does not respond: {why or 'timed out'}. Check that it is running"
         )
-    if state.nodes and as_json:
+    if as_json:
         print(msgspec.json.format(msgspec.json.encode([*state.nodes.values()]).decode()))
-    elif state.nodes:
-        print("\n".join(node_table(state.nodes, state.at_ms)))
-    elif as_json:
-        raise CommandError("this engine is too old to report its nodes; upgrade it, or omit --json")
     else:
-        print("\n".join(format_nodes(await fetch_config_status(OperatorClient(where)))))
-
-
-def format_nodes(standing: ClusterConfigStatus) -> Iterator[str]:
-    """Yield one line for each node, with its services."""
-    at: dict[str, list[str]] = {place: [] for place in ("", *standing.posts.values())}
-    for spec in standing.fleet.service:
-        at.setdefault(spec.place, []).append(str(spec.name))
-    for place, names in at.items():
-        yield f"{place or ENGINE:<16} {', '.join(names) or 'no service'}"
+        print("\n".join(node_table(state.nodes, state.at_ms)))
 
 
 async def _move(where: DataPaths | RemoteEngine, service: str, place: str) -> None:

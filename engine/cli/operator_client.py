@@ -12,7 +12,6 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
-from engine.core.rejections import Rejection, is_rejection
 from engine.core.signing import KeyFileError
 from engine.core.types import AuthorId, CommandId, Digest, Operation
 from engine.remediation.actuator.freeze_socket import send_freeze_command
@@ -117,11 +116,6 @@ async def _ask_remote_engine(afar: RemoteEngine, signed: bytes) -> str:
             f"the engine is unreachable ({error}). To see what this node knows, run: {COMMAND} "
             f"status. To stop all fixes without the engine, run: {COMMAND} freeze"
         ) from None
-    # Only an engine of an earlier release rejects a node, and its reply has nothing but this text.
-    if afar.is_node and is_rejection(reply.reason, Rejection.UNSIGNED) and not reply.accepted:
-        raise CommandError(
-            "the engine's release does not accept this from a node; upgrade the engine"
-        )
     if not reply.accepted:
         raise CommandError(reply.reason)
     return _CONTROL_ESCAPES.sub(lambda found: found[1] or " ", reply.reason)

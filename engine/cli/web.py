@@ -103,6 +103,6 @@ def _served_address(paths: DataPaths) -> WebAddress:
             next(web_directory(paths).iterdir(), None)  # Raises the error of a missing permission.
         raise CommandError(
             f"the instance in {paths.root} serves no web interface, because its engine is not "
-            f"running or is an older release; check it with {COMMAND} doctor"
+            f"running; check it with {COMMAND} doctor"
         )
     return address

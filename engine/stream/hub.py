@@ -55,6 +55,7 @@ from engine.stream.wire import (
     CommandReply,
     Hello,
     LaneEvent,
+    QueryAnswer,
     QueryRequest,
     Resync,
     SignedCommand,
@@ -260,7 +261,7 @@ class Hub:
             limits=_LIMITS,
             columns=COLUMNS if peer.form == BINARY else {},
             cluster_epoch=self._constitution().epoch if self._constitution is not None else 0,
-            queries=() if self._queries is None else QUERY_KINDS,
+            queries=QUERY_KINDS,
         )
         peer.say(encode_message(hello), text=True)
         peer.end_after(START_TIMEOUT_S, _POLICY, f"no start within {START_TIMEOUT_S:.0f} s")
@@ -305,7 +306,8 @@ class Hub:
             case QueryRequest() if self._queries is not None:
                 self._queries.submit(client, message)
             case QueryRequest():
-                self._turn_away(peer, "this server answers no queries")
+                answer = QueryAnswer(message.id, error="this server has no data for queries")
+                peer.say(encode_message(answer), text=True)
 
     def drained(self, peer: Peer) -> None:
         """Send any missed update to a client whose write buffer has just become empty.

@@ -60,6 +60,8 @@ MAX_LAG_MS = 3_600_000
 """Maximum lag reported to the engine. A larger value indicates clock skew."""
 MAX_REASON_BYTES = 200
 """Maximum number of bytes shown from the engine's rejection message."""
+REQUIRED_QUERY = "hop"
+"""An engine that does not list this query is too old. A node needs the previous release to pass."""
 SILENCE_S = 15.0
 """Time without a message after which the connection counts as dead. The engine sends every second."""
 ACK_EVERY_S = 1.0
@@ -197,13 +199,18 @@ class StreamLink:
             hello = read_message(await connection.recv(), None)
         if not isinstance(hello, Hello):
             raise Malformed(f"{url}: the engine did not send its hello message")
+        if REQUIRED_QUERY not in hello.queries:
+            raise EngineUnavailable(
+                f"the engine's release is too old for this client. On the engine's host, install "
+                f"this release and run: {COMMAND} admin upgrade"
+            )
         if hello.epoch != self._epoch:
             self._known = None
         start = StartStream(self._wish.hz, self._wish.lanes, self._resume())
         self._epoch, self.hz = hello.epoch, self._wish.hz
         await connection.send(encode_message(start), text=True)
         self._connection = connection
-        self.queries.connect(connection, hello.queries)
+        self.queries.connect(connection)
         self._on_event(Connected(url))
         while True:
             async with asyncio.timeout(SILENCE_S):

@@ -230,7 +230,7 @@ class ServiceDetails(msgspec.Struct, frozen=True):
     note: str = ""
     """What is missing from these details and why, such as that a replay has no routes."""
     kind: str = ""
-    """The service's ``kind`` in the settings. Empty in a replay and from an older engine."""
+    """The service's ``kind`` in the settings. Empty in a replay."""
 
     @property
     def may_have_sessions(self) -> bool:

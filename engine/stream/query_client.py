@@ -4,13 +4,12 @@ import asyncio
 import itertools
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 import msgspec
 from websockets.asyncio.client import ClientConnection
 from websockets.exceptions import ConnectionClosed
 
-from engine.core.installation import COMMAND
 from engine.stream.pace import TokenBucket
 from engine.stream.queries import (
     ChangeDetails,
@@ -93,7 +92,6 @@ class LiveQueries(_QueryMethods):
 
     def __init__(self) -> None:
         self._connection: ClientConnection | None = None
-        self._kinds: Sequence[str] = ()
         self._ids = itertools.count(1)
         self._pending: dict[int, asyncio.Future[QueryAnswer]] = {}
         self._slots = asyncio.Semaphore(MAX_PENDING_QUERIES)
@@ -101,9 +99,9 @@ class LiveQueries(_QueryMethods):
             QUERIES_PER_SECOND * _RATE_MARGIN, QUERY_BURST * _RATE_MARGIN, time.monotonic()
         )
 
-    def connect(self, connection: ClientConnection, kinds: Sequence[str]) -> None:
-        """Use a new connection, whose engine answers the given kinds of query."""
-        self._connection, self._kinds = connection, kinds
+    def connect(self, connection: ClientConnection) -> None:
+        """Use a new connection."""
+        self._connection = connection
 
     def disconnect(self) -> None:
         """Fail all pending queries, because the connection is lost."""
@@ -147,19 +145,14 @@ class LiveQueries(_QueryMethods):
         number = next(self._ids)
         waiting: asyncio.Future[QueryAnswer] = asyncio.get_running_loop().create_future()
         self._pending[number] = waiting
-        if error := await self._send(QueryRequest(number, msgspec.Raw(encoded)), query):
+        if error := await self._send(QueryRequest(number, msgspec.Raw(encoded))):
             self.receive(QueryAnswer(number, error=error))
         return await waiting
 
-    async def _send(self, request: QueryRequest, query: Query) -> str:
+    async def _send(self, request: QueryRequest) -> str:
         """Send a query to the engine. Return the reason if it cannot be sent."""
         if self._connection is None:
             return "not connected to the engine"
-        if query.__struct_config__.tag not in self._kinds:
-            return (
-                "this engine is an older release that cannot provide this data; "
-                f"upgrade {COMMAND} on the engine's host"
-            )
         try:
             await self._connection.send(encode_message(request), text=True)
         except ConnectionClosed:

@@ -42,7 +42,3 @@ def open_frame_sender(
     """Provide a frame sender for the duration of the context, and close it afterwards."""
     with closing(ring_of()) as ring:
         yield ring
-
-
-Uring = SequentialSender
-"""Alias kept for compatibility. Earlier releases sent frames with ``io_uring`` where available."""

@@ -108,7 +108,7 @@ class Hello(StreamMessage, frozen=True, tag="hello"):
     cluster_epoch: int = 0
     """The cluster epoch for which commands must currently be signed."""
     queries: tuple[str, ...] = ()
-    """The kinds of query that the server answers. An older engine answers none."""
+    """The kinds of query that the server answers."""
 
 
 class StateSnapshot(StreamMessage, frozen=True, tag="snapshot"):

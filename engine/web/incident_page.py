@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import tzinfo
 from typing import NamedTuple
 
-from engine.stream.briefs import FixStep, IncidentBrief
+from engine.stream.briefs import IncidentBrief
 from engine.stream.event_kinds import short_timeline
 from engine.stream.incident_status import (
     describe_interval,
@@ -94,16 +94,8 @@ def incident_rows(state: ScreenState) -> list[IncidentRow]:
 
 
 def brief_of(row: IncidentRow) -> IncidentBrief:
-    """Return an incident's brief. For a recording made before briefs existed, use the row's texts."""
-    return row.brief or IncidentBrief(
-        capitalize_first(row.title, (row.suspect or "",)),
-        state_label(row.shown_status),
-        cause=row.cause or "",
-        what_changed=row.what_changed or (),
-        fix=(FixStep(row.plan),) if row.plan else (),
-        risk=f"Risk: {row.risk}" if row.risk else "",
-        warnings=(row.irreversible,) if row.irreversible else (),
-    )
+    """Return an incident's brief, or only its title and state if it has none."""
+    return row.brief or IncidentBrief(row.title, state_label(row.shown_status))
 
 
 def view_of_row(

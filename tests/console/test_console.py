@@ -234,6 +234,7 @@ async def test_each_open_incident_has_its_own_plan_to_approve(stage: Stage) -> N
     state = waiting_plan()
     assert state.incident is not None
     other = replace(state.incident, key="shop/stock#9", title="stock hang", plan_digest="ab" * 32)
+    other = incident_states.with_brief(other)
     async with stage.both(replace(state, beside={other.key: other})) as (_, app, pilot):
         await until(lambda: "+1 open" in text_of(app, "top"))
         await press(pilot, "m")
@@ -255,6 +256,7 @@ async def test_a_plan_awaiting_approval_is_shown_even_if_another_incident_is_new
     state = waiting_plan()
     assert state.incident is not None
     waits = replace(state.incident, key="shop/stock#9", title="stock hang", plan_digest="ab" * 32)
+    waits = incident_states.with_brief(waits)
     newer = replace(state.incident, plan_digest="", plan="", needs_approval=False)
     async with stage.both(replace(state, incident=newer, beside={waits.key: waits})) as it:
         _, app, pilot = it

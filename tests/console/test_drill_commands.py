@@ -24,9 +24,9 @@ from tests import incident_states
 from tests.console.test_console import Stage, press
 from tests.until import until
 
-OFFERS = ("kill-payments the payments service is killed", "quiet nothing is broken")
-IDLE = replace(incident_states.calm(), drill=DrillRow(running=False, offers=OFFERS))
-RUNNING = replace(IDLE, drill=DrillRow(running=True, text="against this fleet", offers=OFFERS))
+CHOICES = (("kill-payments", "the payments service is killed"), ("quiet", "nothing is broken"))
+IDLE = replace(incident_states.calm(), drill=DrillRow(running=False, choices=CHOICES))
+RUNNING = replace(IDLE, drill=DrillRow(running=True, text="against this fleet", choices=CHOICES))
 
 
 @pytest.fixture
@@ -91,7 +91,9 @@ async def test_a_confirmation_is_void_once_another_user_starts_a_drill(
 
 async def test_the_result_is_shown_once(ordered: tuple[Stage, list[DrillCommand]]) -> None:
     stage, _ = ordered
-    over = replace(IDLE, drill=DrillRow(running=False, offers=OFFERS, last="✓ passed"))
+    over = replace(
+        IDLE, drill=DrillRow(running=False, choices=CHOICES, last="✓ passed", passed=True)
+    )
     async with stage.both(RUNNING) as (hub, app, _):
         hub.publish(over)
         await until(lambda: any("✓ passed" in it.message for it in app._notifications))

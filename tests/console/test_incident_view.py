@@ -234,6 +234,7 @@ async def test_an_undo_names_its_action_when_the_brief_shows_no_fix(stage: Stage
     row = replace(
         other(2),
         plan="roll stock2 back",
+        undo=(FixStep("roll stock2 back"),),
         certificate="ab" * 32,
         brief=replace(BRIEF, fix=(), risk="", warnings=()),
     )

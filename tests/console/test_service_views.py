@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 SIZES = [(80, 24), (160, 48)]
 SERVICE, CHANGES, DRILLS, HISTORY, DEPLOY = "34678"
 HOSTILE = "[bold]x[/] \x1b[2J"
-OFFERS = tuple(f"fault-{number} breaks part {number}" for number in range(1, 13))
+CHOICES = tuple((f"fault-{number}", f"breaks part {number}") for number in range(1, 13))
 
 
 class Desk(NamedTuple):
@@ -299,14 +299,14 @@ async def test_any_experiment_is_started_and_its_times_appear(stage, queries, mo
         return CommandReply(command.id, True)
 
     monkeypatch.setattr(stage, "take", take)
-    idle = replace(shop(), drill=DrillRow(False, offers=OFFERS))
+    idle = replace(shop(), drill=DrillRow(False, choices=CHOICES))
     async with opened(stage, queries, DRILLS, idle, SIZES[0]) as desk:
         await desk.sees("No drill has run yet")
         await desk.press("end", "enter", "y")
         await until(lambda: started == ["fault-12"])
 
         times = DrillTimes(NOW_MS - 9_000, impact=200, detection=2_400)
-        desk.hub.publish(replace(idle, drill=DrillRow(True, offers=OFFERS, times=times)))
+        desk.hub.publish(replace(idle, drill=DrillRow(True, choices=CHOICES, times=times)))
         await desk.sees("9 s ago", "● detection      2.4 s", "○ recovery     not yet")
         await desk.press("b")
         await desk.is_told("a drill is already running")
@@ -358,7 +358,7 @@ async def test_a_console_without_the_ledger_opens_an_incident_instead(stage, que
 
 
 async def test_a_replay_shows_every_view_and_offers_no_command() -> None:
-    state = replace(shop(), drill=DrillRow(False, offers=OFFERS))
+    state = replace(shop(), drill=DrillRow(False, choices=CHOICES))
     recording = StreamRecording("ledger.sqlite", (RecordedState(0, state),))
     app = ConsoleApp(RecordingSource(recording, time.monotonic_ns))
     async with app.run_test(size=SIZES[0]) as pilot:

@@ -6,7 +6,7 @@ ends (the seal).
 
 import sqlite3
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -42,7 +42,6 @@ It is counted in loop iterations of ``POLL_INTERVAL_S``, so that a process that 
 """
 PAUSE_NS, BACKLOG_NS = 30 * 10**9, 5 * 10**9
 """After a pause without messages, the next ones may be old: the bus has queued them with their statuses."""
-_NOTICE, _FIX = "ledger: ", ". Fix: "
 _TIMESTAMP_BYTES = 8
 """Size of the prefix of each Status on the bus: the sender's timestamp."""
 
@@ -152,16 +151,7 @@ class LedgerFault(NamedTuple):
     @property
     def notice(self) -> str:
         """The ledger problem and its fix, as one line for the console."""
-        return f"{_NOTICE}{self.why}{_FIX}{self.remedy}"
-
-
-def fault_in(notices: Iterable[str]) -> LedgerFault | None:
-    """Return the ledger problem in the notices of an older engine, which lacks ``SwarmRow.ledger_fault``."""
-    for notice in notices:
-        if notice.startswith(_NOTICE):
-            why, _, remedy = notice.removeprefix(_NOTICE).partition(_FIX)
-            return LedgerFault(why, remedy)
-    return None
+        return f"ledger: {self.why}. Fix: {self.remedy}"
 
 
 class _Receipt(NamedTuple):

@@ -50,7 +50,7 @@ def fleet_status(state: ScreenState) -> FleetStatus:
         not _is_muted(state, it) for it in _incidents(state)
     ):
         return FleetStatus.CRITICAL
-    is_stale = _map(state).stale or any(it.is_stale for it in state.sites.values())
+    is_stale = state.map or MapRow().stale or any(it.is_stale for it in state.sites.values())
     if is_stale or Health.UNKNOWN in services or state.swarm is None:
         return FleetStatus.UNKNOWN
     is_waiting = any(it.health is Health.BROKEN for it in state.externals.values())
@@ -63,7 +63,7 @@ def fleet_status(state: ScreenState) -> FleetStatus:
 
 def status_lines(state: ScreenState) -> Iterator[str]:
     """Yield a summary, the map with its health, what needs attention, and what is not known."""
-    system_map, incidents = _map(state), _incidents(state)
+    system_map, incidents = state.map or MapRow(), _incidents(state)
     counts = {
         "Sites": state_counts(it.health for it in state.sites.values()),
         "Services": state_counts((it.health for it in state.services.values()), SERVICE_WORDS),
@@ -103,7 +103,7 @@ def status_lines(state: ScreenState) -> Iterator[str]:
 
 def status_object(state: ScreenState, error: str = "") -> dict[str, object]:
     """Return the value that ``--json`` prints. It has the same keys if the engine does not respond."""
-    system_map = _map(state)
+    system_map = state.map or MapRow()
 
     def entry(kind: str, name: str) -> dict[str, object]:
         it = status_of(state, kind, name)
@@ -155,13 +155,6 @@ def status_object(state: ScreenState, error: str = "") -> dict[str, object]:
         "left_out": system_map.omissions,
         "not_checked": list(state.gaps.values()),
     }
-
-
-def _map(state: ScreenState) -> MapRow:
-    """Return the map or, for an engine of an earlier release, a list of the services."""
-    lines = tuple(MapLine("", "service", it, "") for it in sorted(state.services))
-    why = f"sites: This engine reports no map. On its host, run: {COMMAND} admin upgrade"
-    return state.map or MapRow(lines, omissions=(why,) if lines else ())
 
 
 def _healths(statuses: Iterable[MapStatus]) -> set[Health]:

@@ -22,9 +22,14 @@ GOLDEN = """\
 14:13:22  detected      detection-1: checkout fails: orders errors 49 % (habit 0 %), 3 signals
 14:13:22  confirmed     diagnosis-1: sees it too: orders errors 47 %
 14:13:22  confirmed     prediction-1: sees it too: gateway errors 12 %
+14:13:22  incident      #1 checkout fails
 14:13:23  diagnosed     diagnosis-1: payments crash 0.97 (liveness of payments +4.2, errors \
 orders>payments +3.1), orders errors 0.02, postgres slow 0.01; ruled out: gateway crash
+14:13:23  incident      #1 payments crash
+14:13:23  cause         #1 suspected: payments crashed
 14:13:23  proposed      resolution-1: restart payments, low risk, undo none, reaches 3 services
+14:13:23  fix           #1 restart payments (pid 4104, release 1.0.0)
+14:13:23  risk          #1 low; affects payments, orders, gateway
 14:13:24  voted         detection-1: accept: orders errors 51 % in its window (habit 0 %)
 14:13:24  voted         diagnosis-1: accept: its ranking names payments
 14:13:24  voted         prediction-1: abstain: no forecast for payments

@@ -141,9 +141,21 @@ async def test_a_failed_query_gives_the_reason_and_keeps_the_connection(method, 
         assert not client.reasons
 
 
-async def test_an_older_engine_is_not_sent_a_query():
+async def test_a_client_refuses_an_engine_that_is_too_old(monkeypatch):
+    monkeypatch.setattr("engine.stream.hub.QUERY_KINDS", ("service", "log"))
+    async with Hub(token=TOKEN, epoch=1, on_command=_refuse).serving() as hub:
+        hub.publish(ScreenState(at_ms=1))
+        async with RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as client:
+            await until(lambda: client.reasons)
+
+    assert client.state is None
+    assert "too old for this client" in client.reasons[0]
+    assert client.reasons[0].endswith("admin upgrade")
+
+
+async def test_a_server_without_data_answers_a_query_with_an_error():
     async with _linked(None) as (_, client):
-        with pytest.raises(QueryFailed, match="older release"):
+        with pytest.raises(QueryFailed, match="no data for queries"):
             await client.link.queries.service(ServiceQuery("api"))
         assert not client.reasons
 

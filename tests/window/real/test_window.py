@@ -486,7 +486,9 @@ def test_a_drill_is_chosen_confirmed_and_started(
     qtbot: QtBot, engine: LiveEngine, opened: Opens
 ) -> None:
     engine.start()
-    offered = DrillRow(running=False, offers=("kill-payments it dies", "quiet nothing is broken"))
+    offered = DrillRow(
+        running=False, choices=(("kill-payments", "it dies"), ("quiet", "nothing is broken"))
+    )
     engine.publish(replace(incident_states.calm(), drill=offered))
     window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: window.session.store.live.drill is not None, timeout=WITHIN_MS)

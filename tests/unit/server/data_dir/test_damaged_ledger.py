@@ -8,6 +8,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 import main
 from engine.cli.component import find_instance
@@ -25,6 +26,7 @@ from engine.server.data_dir.restore import restore
 from engine.stream.local_instances import EngineLocator, live_instances
 from tests.disk_faults import FAULTS, Fault, faulty_disk
 from tests.fleet.stored import FORMATS, unpacked
+from tests.incident_states import calm
 from tests.unit.server.data_dir.test_backup import LATER_MS, MADE_MS, silent
 
 GAP = "DELETE FROM entries WHERE sequence_number IN (3, 4)"
@@ -147,7 +149,9 @@ def test_doctor_reports_a_gap_before_and_after_the_engine_has_found_it(
 def test_doctor_reports_the_fault_of_a_running_engine() -> None:
     fault = LedgerFault("cannot write", "free space")
 
-    (finding,) = ledger_faults(["no data from the SLO probe", fault.notice])
+    swarm = replace(calm().swarm, ledger_fault=tuple(fault))
+
+    (finding,) = ledger_faults(replace(calm(), swarm=swarm))
 
     assert (finding.status, finding.detail, finding.mend) == (DoctorStatus.MISSING, *fault)
 
