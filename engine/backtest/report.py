@@ -597,8 +597,7 @@ def as_json(report: BacktestReport) -> str:
     incidents = [
         {
             "noticed": it.noticed,
-            "told": (alerts := [alert._asdict() for alert in it.told]),
-            "alerts": alerts,
+            "alerts": [alert._asdict() for alert in it.told],
             "warned": [alert._asdict() for alert in it.warned],
             "done": it.done,
             "ahead_s": it.ahead_s,

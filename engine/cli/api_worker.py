@@ -16,7 +16,6 @@ from pathlib import Path
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.standard_keys import with_standard_keys
 from engine.core.redacted_fields import redact_fields
 
 Emit = Callable[[object], None]
@@ -87,11 +86,11 @@ def _follow_stream(data_dir: Path, emit: Emit) -> None:
     from engine.stream.connection import EventsReceived, LinkEvent, ReconnectPending, StateReceived
     from engine.stream.link import StreamSubscription
     from engine.stream.local_instances import EngineLocator
-    from engine.stream.wire import Lane
+    from engine.stream.wire import Lane, with_json_services
 
     def forward(event: LinkEvent) -> None:
         if isinstance(event, StateReceived):
-            emit({"state": with_standard_keys(event.snapshot.state)})
+            emit({"state": msgspec.to_builtins(with_json_services(event.snapshot.state))})
         elif isinstance(event, ReconnectPending):
             emit({"disconnected": event.reason})
         elif isinstance(event, EventsReceived):

@@ -24,7 +24,6 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
-from engine.core.io.standard_keys import with_standard_keys
 from engine.core.redacted_fields import redact_fields
 from engine.core.types import FaultKind
 from engine.stream import local_instances
@@ -333,10 +332,7 @@ def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
 
 
 def _as_json(value: object) -> str:
-    return (
-        msgspec.json.format(msgspec.json.encode(with_standard_keys(redact_fields(value)))).decode()
-        + "\n"
-    )
+    return msgspec.json.format(msgspec.json.encode(redact_fields(value))).decode() + "\n"
 
 
 def _as_csv(rows: Sequence[PastIncident]) -> str:

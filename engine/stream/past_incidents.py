@@ -1,7 +1,7 @@
 """Summaries of past incidents for lists, and the filter for searching them. No I/O."""
 
 from collections.abc import Sequence
-from typing import ClassVar, Protocol
+from typing import Protocol
 
 import msgspec
 
@@ -17,8 +17,6 @@ from engine.stream.state import UNVERIFIED_STATUS, StreamRow
 
 class PastIncident(StreamRow, frozen=True):
     """Summary of one incident in a ledger. The incident may still be open."""
-
-    STANDARD_KEYS: ClassVar = {"told": "cause_id"}
 
     key: str
     title: str
@@ -38,7 +36,7 @@ class PastIncident(StreamRow, frozen=True):
     """Description of the action taken, or an empty string if there was none."""
     words: tuple[str, ...] = ()
     """Operators' notes, and the log lines that were evidence against the suspected service."""
-    told: str = ""
+    told: str = msgspec.field(default="", name="cause_id")
     """The problem according to the service's log, if that is more specific than ``kind``."""
     noted: str = ""
     """The most recent note by an operator."""

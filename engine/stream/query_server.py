@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 import msgspec
 import structlog
 
-from engine.core.io.standard_keys import with_standard_keys
 from engine.core.net.access import AccessScope
 from engine.core.redacted_fields import redact_fields
 from engine.stream.client import ConnectedClient
@@ -110,7 +109,7 @@ class QueryServer:
                 answer = await answer_query(self._source, query)
         except TimeoutError:
             raise QueryFailed(f"the query took more than {QUERY_TIMEOUT_S:.0f} s") from None
-        result = msgspec.json.encode(with_standard_keys(redact_fields(answer)))
+        result = msgspec.json.encode(redact_fields(answer))
         if len(result) > MAX_ANSWER_BYTES:
             raise QueryFailed(
                 f"the answer has {len(result)} bytes; the limit is {MAX_ANSWER_BYTES}; ask for less"

@@ -9,7 +9,6 @@ its own column. Add new columns at the end of a row, with a default (see ``engin
 """
 
 from enum import StrEnum
-from typing import ClassVar
 
 import msgspec
 
@@ -39,8 +38,6 @@ class StreamRow(msgspec.Struct, frozen=True):
 
 class ServiceRow(StreamRow, frozen=True):
     """One service of the fleet."""
-
-    STANDARD_KEYS: ClassVar = {"mended_by": "managed_by"}
 
     name: str
     health: Health

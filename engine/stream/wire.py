@@ -19,7 +19,6 @@ from msgspec.structs import replace
 
 from engine.core.codec import Malformed
 from engine.core.io.bounded_json import gc_paused
-from engine.core.io.standard_keys import with_standard_keys
 from engine.core.types import TraceEvent
 from engine.stream.state import (
     AgentRow,
@@ -355,15 +354,49 @@ _from_server = msgspec.json.Decoder(ServerMessage)
 _from_client = msgspec.json.Decoder(ClientMessage)
 
 
+class _ServiceManager(msgspec.Struct):
+    managed_by: str | None = None
+
+
+class _ServiceManagers(msgspec.Struct):
+    services: dict[str, _ServiceManager] = {}
+
+
+class _ManagersInMessage(msgspec.Struct):
+    """The column ``managed_by`` of a snapshot or a delta, which ``ServiceRow`` does not decode."""
+
+    state: _ServiceManagers | None = None
+    changes: _ServiceManagers | None = None
+
+
+def with_json_services[Part: (ScreenState, StateChanges)](part: Part) -> Part:
+    """Return ``part`` for JSON, whose key ``managed_by`` is ``mended_by`` in stored and binary rows."""
+    if not part.services:
+        return part
+    services = msgspec.to_builtins(part.services)
+    for row in services.values():
+        row["managed_by"] = row.pop("mended_by")
+    return replace(part, services=services)
+
+
+def _with_managers[Part: (ScreenState, StateChanges)](part: Part, data: bytes | str) -> Part:
+    """Return the decoded ``part`` of the JSON message ``data`` with each service's ``managed_by``."""
+    if not part.services:
+        return part
+    message = msgspec.json.decode(data, type=_ManagersInMessage)
+    managers = (message.state or message.changes or _ServiceManagers()).services
+    services = dict(part.services)
+    for name in services.keys() & managers.keys():
+        services[name] = replace(services[name], mended_by=managers[name].managed_by)
+    return replace(part, services=services)
+
+
 def encode_message(message: ServerMessage | ClientMessage) -> bytes:
     """Encode a message as JSON. All numbers in it must be finite."""
-    # Only service rows have standard keys. Converting the whole state would slow down every frame.
     if isinstance(message, StateSnapshot):
-        services = with_standard_keys(message.state.services)
-        message = replace(message, state=replace(message.state, services=services))
-    elif isinstance(message, Delta) and message.changes.services:
-        services = with_standard_keys(message.changes.services)
-        message = replace(message, changes=replace(message.changes, services=services))
+        message = replace(message, state=with_json_services(message.state))
+    elif isinstance(message, Delta):
+        message = replace(message, changes=with_json_services(message.changes))
     return _encoder.encode(message)
 
 
@@ -378,6 +411,10 @@ def decode_from_server(data: bytes | str) -> ServerMessage:
     try:
         with gc_paused():
             message: ServerMessage = _from_server.decode(data)
+            if isinstance(message, StateSnapshot):
+                message = replace(message, state=_with_managers(message.state, data))
+            elif isinstance(message, Delta):
+                message = replace(message, changes=_with_managers(message.changes, data))
     except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
         raise Malformed(f"invalid controlroom.v1 message: {error}") from None
     return message

@@ -1,7 +1,6 @@
 """Data types of an incident summary. Times are Unix milliseconds, or 0 if unknown."""
 
 from enum import StrEnum
-from typing import ClassVar
 
 import msgspec
 
@@ -56,14 +55,12 @@ class ExitKind(StrEnum):
 class SuspectedCause(SummaryStruct, frozen=True):
     """A suspected root cause and its evidence."""
 
-    STANDARD_KEYS: ClassVar = {"told": "cause_id"}
-
     service: str
     kind: FaultKind
     permille: int = 0
     is_sure: bool = False
     """Whether the cause is certain enough to be reported as a fact."""
-    told: str = ""
+    told: str = msgspec.field(default="", name="cause_id")
     """The cause that a log line indicates, as an id in ``engine.telemetry.known_causes``."""
     line: str = ""
     """The log line that indicates or supports the cause, with placeholders for variable parts."""
@@ -217,8 +214,6 @@ class PagingEvent(SummaryStruct, frozen=True):
 class IncidentSummary(SummaryStruct, frozen=True):
     """Everything known about one incident: impact, suspected causes, actions and status."""
 
-    STANDARD_KEYS: ClassVar = {"felt": "user_impact", "deeds": "actions"}
-
     incident: str
     status: str
     subject: str
@@ -226,7 +221,7 @@ class IncidentSummary(SummaryStruct, frozen=True):
     is_over: bool = False
     since_ms: int = 0
     ended_ms: int = 0
-    felt: UserImpact = UserImpact()
+    felt: UserImpact = msgspec.field(default=UserImpact(), name="user_impact")
     signs: tuple[str, ...] = ()
     """Descriptions of the anomalies that the agents detected, most certain first."""
     alerts: tuple[ExternalAlert, ...] = ()
@@ -234,7 +229,7 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """The suspected causes, most likely first."""
     changes: tuple[PrecedingChange, ...] = ()
     called: tuple[PagingEvent, ...] = ()
-    deeds: tuple[IncidentAction, ...] = ()
+    deeds: tuple[IncidentAction, ...] = msgspec.field(default=(), name="actions")
     said: tuple[ResponderNote, ...] = ()
     approved_by: str = ""
     looked_after_by: tuple[str, ...] = ()

@@ -29,7 +29,7 @@ from engine.stream.past_incidents import PastIncident
 from engine.summary.outage_times import follow_site_outages, has_failing_visits, shifted
 from engine.summary.traffic_impact import MAX_SERVICES_PER_AGENT, MeasuredTraffic, Periods
 
-CACHE_VERSION = 15
+CACHE_VERSION = 16
 """Version of the cache format. Increase it when the meaning of the rows changes."""
 SNAPSHOT_EVERY_ENTRIES = 64
 """Number of entries between snapshots, and so the most that are replayed to reach an incident's start."""

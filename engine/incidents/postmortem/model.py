@@ -4,8 +4,6 @@ Times are Unix milliseconds and durations are milliseconds. A null value means u
 for human readers.
 """
 
-from typing import ClassVar
-
 import msgspec
 
 from engine.checks.evidence.model import SavedSnapshot
@@ -80,14 +78,12 @@ class EvidenceItem(PostmortemPart, frozen=True, kw_only=True):
 class PostmortemSuspect(PostmortemPart, frozen=True, kw_only=True):
     """One suspected cause."""
 
-    STANDARD_KEYS: ClassVar = {"told": "cause_id"}
-
     text: str
     service: str
     kind: str
     probability: float
     reasons: tuple[EvidenceItem, ...] = ()
-    told: str = ""
+    told: str = msgspec.field(default="", name="cause_id")
     """The ID of a cause found in the log that is more specific than ``kind``, such as ``certificate-expired``."""
 
 

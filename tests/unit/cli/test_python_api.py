@@ -207,9 +207,7 @@ async def test_a_service_in_the_state_has_its_orchestrator_under_both_keys(tmp_p
             states = (it.state for it in events if isinstance(it, api.StateUpdate))
             state = await asyncio.to_thread(next, (it for it in states if it["services"]))
 
-    assert (
-        state["services"]["db"]["managed_by"] == state["services"]["db"]["mended_by"] == "systemd"
-    )
+    assert state["services"]["db"]["managed_by"] == "systemd"
 
 
 async def test_the_stream_reconnects_and_closing_it_ends_the_connection(tmp_path: Path) -> None:

@@ -12,11 +12,10 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from engine.core.io.standard_keys import with_standard_keys
 from engine.stream.hub import Hub
 from engine.stream.publication import Cursor
 from engine.stream.state import ScreenState
-from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand
+from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand, with_json_services
 from tests.incident_states import story
 from tests.programs import NODE
 from tests.unit.stream.recording_client import TOKEN
@@ -107,6 +106,6 @@ async def test_the_json_client_survives_a_disconnect_and_an_out_of_order_delta()
             await until(lambda frame=frame: hub.shown == frame)  # type: ignore[misc]
         got = await _told(process)
 
-    assert got["state"] == json.loads(msgspec.json.encode(with_standard_keys(frames[-1])))
+    assert got["state"] == json.loads(msgspec.json.encode(with_json_services(frames[-1])))
     assert [int(event["incident"]) for event in got["events"]] == list(range(len(frames)))
     assert (got["resyncs"], got["connections"], got["lost"], got["epoch"]) == (1, 2, 0, 7)

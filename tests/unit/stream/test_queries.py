@@ -217,7 +217,8 @@ async def test_past_incidents_have_the_cause_id_under_both_keys():
             pass
 
     (row,) = msgspec.json.decode(answer.result)["incidents"]
-    assert row["cause_id"] == row["told"] == "disk-full"
+    assert row["cause_id"] == "disk-full"
+    assert "told" not in row
 
 
 class DiagnosticAnswers(Answers):

@@ -1,4 +1,4 @@
-"""The stream's JSON has standard keys beside the former ones, and clients still decode it."""
+"""The stream's JSON has `managed_by`, and its binary format the stored name."""
 
 import json
 
@@ -13,7 +13,7 @@ ROW = ServiceRow("db", Health.OK, "v1", 7, 1.0, 0.0, 2.0, mended_by="systemd")
 STATE = ScreenState(at_ms=1, services={"db": ROW})
 
 
-def test_snapshots_and_deltas_name_the_orchestrator_under_both_keys() -> None:
+def test_snapshots_and_deltas_name_the_orchestrator_once() -> None:
     for part, message in (
         ("state", StateSnapshot(1, 1, STATE)),
         ("changes", Delta(1, 1, 2, diff(EMPTY, STATE))),
@@ -21,7 +21,8 @@ def test_snapshots_and_deltas_name_the_orchestrator_under_both_keys() -> None:
         encoded = encode_message(message)
 
         row = json.loads(encoded)[part]["services"]["db"]
-        assert row["managed_by"] == row["mended_by"] == "systemd"
+        assert row["managed_by"] == "systemd"
+        assert "mended_by" not in row
         assert decode_from_server(encoded) == message
 
 

@@ -182,8 +182,8 @@ def test_a_release_before_it_is_rolled_back_and_a_page_is_compared(shop, tmp_pat
     }
     (incident,) = told["incidents"]
     assert incident["proposal"]["words"] == "roll back payments from v42 to the previous release"
-    assert [it["name"] for it in incident["told"]] == ["TooManyErrors", "checkout is down"]
-    assert incident["alerts"] == incident["told"]
+    assert [it["name"] for it in incident["alerts"]] == ["TooManyErrors", "checkout is down"]
+    assert "told" not in incident
 
 
 def test_the_settings_that_it_writes_are_read_by_the_engine(shop, tmp_path):

@@ -128,18 +128,19 @@ def test_a_json_list_has_the_cause_id(run: Path, capsys: pytest.CaptureFixture[s
     assert incident("list", "--run-dir", run, "--json", "-") == 0
 
     rows = json.loads(capsys.readouterr().out)
-    assert [it["cause_id"] for it in rows] == [it["told"] for it in rows] != []
+    assert {("cause_id" in it, "told" in it) for it in rows} == {(True, False)}
 
 
 @pytest.mark.parametrize("command", [("show", 1, "--json"), ("export", 1, "--format", "json")])
-def test_a_json_postmortem_has_standard_keys_beside_the_former_ones(
+def test_a_json_postmortem_has_only_the_standard_keys(
     run: Path, capsys: pytest.CaptureFixture[str], command: tuple[object, ...]
 ) -> None:
     assert incident(*command, "--run-dir", run) == 0
 
     postmortem = json.loads(capsys.readouterr().out)
     summary = postmortem["account"]
-    assert summary["user_impact"] == summary["felt"]
-    assert summary["actions"] == summary["deeds"] != []
+    assert summary["user_impact"]["subject"]
+    assert summary.keys().isdisjoint({"felt", "deeds"})
+    assert summary["actions"] != []
     for suspect in (postmortem["cause"]["suspect"], summary["suspects"][0]):
-        assert suspect["cause_id"] == suspect["told"]
+        assert suspect.keys() & {"cause_id", "told"} == {"cause_id"}
