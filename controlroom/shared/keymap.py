@@ -8,6 +8,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 import platformdirs
+import webencodings
 
 
 class BadKeymap(ValueError):
@@ -28,8 +29,6 @@ MAX_DOTS = 256
 
 Valid files have few dots, and the time to parse a dotted TOML key is quadratic in their number.
 """
-UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
-"""UTF-16 byte order marks. Windows PowerShell writes one at the start of its files."""
 
 
 def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict[str, str]:
@@ -47,7 +46,7 @@ def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict
             raise BadKeymap(
                 f"{path}: too long for a key bindings file; remove everything except key bindings"
             )
-        content = tomllib.loads(data.decode("utf-16" if data[:2] in UTF16_MARKS else "utf-8-sig"))
+        content = tomllib.loads(webencodings.decode(data, "utf-8", errors="strict")[0])
     except OSError as error:
         raise BadKeymap(f"{path}: cannot read the key bindings: {error.strerror}") from None
     except BadKeymap:

@@ -12,11 +12,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import tzinfo
 from typing import NamedTuple
 
+import webencodings
+
 from engine.backtest.past_alerts import PastAlert
 from engine.backtest.timestamps import detect_date_order, parse_timestamp_s, zone_suffix
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.core.io.text_encoding import encoding_of
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.service_names import ServiceNames
 
@@ -114,12 +115,9 @@ class ImportedReleases(NamedTuple):
 
 
 def text_of(data: bytes) -> str:
-    """Decode a file's bytes, detecting the encoding and falling back to Windows-1252."""
-    try:
-        text = data.decode(encoding_of(data))
-    except UnicodeDecodeError:
-        text = data.decode("cp1252", errors="replace")
-    return text.removeprefix("\ufeff")
+    """Decode a table as UTF-8, or by its byte-order mark. Invalid bytes are replaced."""
+    text: str = webencodings.decode(data, "utf-8")[0]
+    return text
 
 
 def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> ImportedPages:

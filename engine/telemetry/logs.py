@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from engine.core.truncate import truncate_log_line, unwrap_upstream_error
-from engine.telemetry.encodings import HEAD_BYTES, Utf8Transcoder, encoding_of
+from engine.telemetry.encodings import HEAD_BYTES, Utf8Transcoder
 from engine.telemetry.known_causes import CauseMatch, dependency_in, match_cause
 from engine.telemetry.log_fields import with_source
 from engine.telemetry.samples import LogObservation
@@ -266,7 +266,7 @@ class OpenLog:
         self._identity = (status.st_dev, status.st_ino)
         self._offset = status.st_size if from_end else offset
         self._letters: Utf8Transcoder | None = None
-        """Converter for the file's encoding, or None until the encoding is detected."""
+        """Converter for the file's encoding, or None until the file can have a byte-order mark."""
 
     def is_at(self, path: Path) -> bool:
         """Check whether ``path`` still refers to this file."""
@@ -299,9 +299,9 @@ class OpenLog:
         return first + self._take(MAX_POLL_BYTES // 2, letters)
 
     def _known_letters(self) -> Utf8Transcoder | None:
-        encoding = encoding_of(os.pread(self._descriptor, HEAD_BYTES, 0))
-        if encoding is not None:
-            self._letters = Utf8Transcoder(encoding)
+        head = os.pread(self._descriptor, HEAD_BYTES, 0)
+        if len(head) == HEAD_BYTES:
+            self._letters = Utf8Transcoder(head)
             self._offset -= self._offset % self._letters.width
         return self._letters
 

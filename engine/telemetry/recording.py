@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Annotated, NamedTuple
 
 import msgspec
+import webencodings
 
 from engine.consensus.cluster.fleet_manifest import Manifest, Objective
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import format_size, read_bounded_text
-from engine.core.io.text_encoding import SAMPLE_BYTES, encoding_of
 from engine.telemetry.context import ChangeEvent, ExternalPage, MetricLimit
 from engine.telemetry.records import (
     MAX_BODY,
@@ -41,6 +41,8 @@ COLUMNS = ["t", "service", "metric", "value"]
 MAX_HEADER_BYTES = 4 << 20
 """Maximum header size: enough for 60 changes with diffs of the maximum length."""
 MAX_CALLS = 100_000
+_MARK_BYTES = 3
+"""The length of the longest byte-order mark."""
 MAX_LINE_CHARACTERS = 1 << 20
 """Maximum line length. Files may be of any size, because they are read one line at a time."""
 MAX_NAMES = 100_000
@@ -298,15 +300,15 @@ def _lines(path: Path) -> Iterator[str]:
     number = 0
     try:
         with gzip.open(path) as packed:
-            encoding = encoding_of(packed.peek(SAMPLE_BYTES))
-            file = io.TextIOWrapper(packed, encoding=encoding, newline="")
+            _, encoding = webencodings.decode(packed.peek(_MARK_BYTES), "utf-8")
+            file = io.TextIOWrapper(packed, encoding=encoding.name, newline="")
             while line := file.readline(MAX_LINE_CHARACTERS):
                 number += 1
                 if len(line) == MAX_LINE_CHARACTERS and not line.endswith("\n"):
                     raise _FileLine(path, number).wrong(
                         f"the line exceeds {MAX_LINE_CHARACTERS} characters"
                     )
-                yield line
+                yield line.removeprefix("\ufeff") if number == 1 else line
     except (OSError, EOFError, zlib.error) as error:
         raise Malformed(f"{path}: after line {number}: {error}; compress the file again") from None
     except UnicodeDecodeError:

@@ -2,9 +2,10 @@
 
 from pathlib import Path
 
+import webencodings
+
 from engine.core.codec import Malformed
 from engine.core.io.shared_files import open_file
-from engine.core.io.text_encoding import encoding_of
 
 STATE_BYTES = 16 << 20
 """Size limit for the state files that our processes share. The largest of them fits."""
@@ -30,7 +31,9 @@ def read_bounded_bytes(path: Path, most: int, remedy: str) -> bytes:
 
 
 def read_bounded_text(path: Path, most: int, remedy: str) -> str:
-    """Read a text file in any Unicode encoding, up to a size limit in bytes, and normalize line endings.
+    """Read a text file up to a size limit in bytes, and normalize line endings.
+
+    The file is UTF-8, or UTF-16 with a byte-order mark.
 
     Raises:
         OSError: The file cannot be read.
@@ -38,10 +41,10 @@ def read_bounded_text(path: Path, most: int, remedy: str) -> str:
     """
     data = read_bounded_bytes(path, most, remedy)
     try:
-        text = data.decode(encoding_of(data))
+        text: str = webencodings.decode(data, "utf-8", errors="strict")[0]
     except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
+        line = error.object.count(b"\n", 0, error.start) + 1
         raise Malformed(
-            f"{path}: line {line} is not valid UTF-8. Save the file as UTF-8."
+            f"{path}: line {line} is not valid {error.encoding.upper()}. Save the file as UTF-8."
         ) from None
-    return text.removeprefix("\ufeff").replace("\r\n", "\n")
+    return text.replace("\r\n", "\n")

@@ -9,11 +9,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+import webencodings
+
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.bounded_json import gc_paused
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.io.text_encoding import encoding_of
 
 BOM = "\ufeff"
 MAX_BYTES = 1 << 20
@@ -68,9 +69,10 @@ def replace_toml(path: Path, text: str) -> None:
     except FileNotFoundError:
         replace_file(path, text, mode=PRIVATE)
         return
-    encoding = encoding_of(start)  # This codec also writes the byte-order mark.
-    styled = styled_like(text, start.decode(encoding, errors="replace"))
-    replace_file(path, styled.encode(encoding), mode=PRIVATE)
+    original, encoding = webencodings.decode(start, "utf-8")
+    mark = BOM if start.startswith(webencodings.encode(BOM, encoding)) else ""
+    styled = styled_like(text, mark + original)
+    replace_file(path, webencodings.encode(styled, encoding), mode=PRIVATE)
     with suppress(OSError, AttributeError), _opened(path) as descriptor:  # Windows has no owners.
         if path.parent.stat().st_uid in (0, os.geteuid()):  # Nobody else can have swapped the file.
             os.fchown(descriptor, old.st_uid, old.st_gid)

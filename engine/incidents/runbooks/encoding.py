@@ -1,23 +1,12 @@
-"""Decoding of text files in any common encoding. No I/O."""
+"""Decoding of runbook files. No I/O."""
 
-from engine.core.io.text_encoding import encoding_of
+import webencodings
 
 
 def decode_text(data: bytes) -> str:
-    """Decode ``data`` and normalize its line endings to line feeds.
+    """Decode ``data`` as UTF-8 or by its byte-order mark, and normalize its line endings.
 
-    Data that is not in a Unicode encoding is read as Windows-1252, the most common legacy encoding
-    for Western languages.
+    Invalid bytes are replaced, because a size limit may have cut the last character.
     """
-    text = _decode_bytes(data)
-    return text.replace("\r\n", "\n").replace("\r", "\n").replace("\0", "").lstrip("\ufeff")
-
-
-def _decode_bytes(data: bytes) -> str:
-    encoding = encoding_of(data)
-    if encoding != "utf-8":
-        return data.decode(encoding, errors="replace")
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        return data.decode("cp1252", errors="replace")
+    text: str = webencodings.decode(data, "utf-8")[0]
+    return text.replace("\0", "").replace("\r\n", "\n").replace("\r", "\n")

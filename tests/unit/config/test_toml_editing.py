@@ -124,17 +124,20 @@ def test_the_mode_changes_in_other_forms_of_the_table(text: str) -> None:
     assert modes == dict.fromkeys(("low", "medium", "high"), "auto")
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize(
+    ("mark", "encoding"),
+    [("", "utf-8"), ("\ufeff", "utf-8"), ("\ufeff", "utf-16-le"), ("\ufeff", "utf-16-be")],
+)
 def test_a_file_keeps_its_encoding_line_endings_and_permissions(
-    tmp_path: Path, encoding: str
+    tmp_path: Path, mark: str, encoding: str
 ) -> None:
     file = tmp_path / "settings.toml"
-    file.write_bytes("a = 1\r\n".encode(encoding))
+    file.write_bytes(f"{mark}a = 1\r\n".encode(encoding))
     file.chmod(0o600)
 
     replace_toml(file, f"{toml_text(file)}b = 2\n")
 
-    assert file.read_bytes() == "a = 1\r\nb = 2\r\n".encode(encoding)
+    assert file.read_bytes() == f"{mark}a = 1\r\nb = 2\r\n".encode(encoding)
     assert file.stat().st_mode & 0o777 == 0o600
 
 

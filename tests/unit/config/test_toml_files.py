@@ -13,12 +13,20 @@ from tests.parser_limits import assert_held_at_its_limit
 TEXT = 'name = "Zahlungen für Käufer"\r\n[service]\r\nport = 8080\r\n'
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
-def test_a_file_parses_the_same_in_every_unicode_encoding(tmp_path: Path, encoding: str) -> None:
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+def test_a_file_with_a_byte_order_mark_is_parsed(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "settings.toml"
-    path.write_bytes(TEXT.encode(encoding))
+    path.write_bytes(f"\ufeff{TEXT}".encode(encoding))
 
     assert read_toml(path) == {"name": "Zahlungen für Käufer", "service": {"port": 8080}}
+
+
+def test_a_truncated_utf16_file_is_rejected_with_its_encoding(tmp_path: Path) -> None:
+    path = tmp_path / "settings.toml"
+    path.write_bytes(f"\ufeff{TEXT}".encode("utf-16-le")[:-3])
+
+    with pytest.raises(Malformed, match=r"line 3 is not valid UTF-16-LE\. Save the file as UTF-8"):
+        read_toml(path)
 
 
 def test_a_file_in_a_legacy_code_page_is_rejected_with_the_line_number(tmp_path: Path) -> None:

@@ -84,15 +84,15 @@ def test_the_last_line_before_a_rotation_is_seen(tmp_path: Path) -> None:
     ]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be", "utf-16-le", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-be", "utf-16-le"])
 @pytest.mark.parametrize("form", [LogFormat.PLAIN, LogFormat.JSON])
-def test_a_logs_encoding_is_detected_from_its_beginning(
+def test_a_logs_encoding_follows_its_byte_order_mark(
     tmp_path: Path, encoding: str, form: LogFormat
 ) -> None:
     line = (
         '{"level":"error","msg":"диск is full"}' if form is LogFormat.JSON else "ERROR диск is full"
     )
-    written = f"{line}\r\n{line}\r\n".encode(encoding)
+    written = f"\ufeff{line}\r\n{line}\r\n".encode(encoding)
     log = Followed(tmp_path, form)
     found = []
     for end in (1, 2, 3, 31, len(written) - 1, len(written)):

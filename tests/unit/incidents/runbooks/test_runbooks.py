@@ -12,10 +12,8 @@ SERVICES = ("payments", "order-service", "gateway")
 TEXT = "# Käse läuft über\r\n\r\nWärme — prüfen\r\n"
 
 
-@pytest.mark.parametrize(
-    "encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252"]
-)
-def test_any_encoding_is_read(encoding: str) -> None:
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-32"])
+def test_utf8_and_text_with_a_byte_order_mark_are_read(encoding: str) -> None:
     assert decode_text(TEXT.encode(encoding)) == "# Käse läuft über\n\nWärme — prüfen\n"
 
 
