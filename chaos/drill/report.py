@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from statistics import median
 
 from chaos.drill.measurement import RunRecord
-from engine.platforms.discovered import pluralize
+from engine.core.quantities import pluralize
 
 HEADINGS = (
     "experiment",

@@ -37,6 +37,7 @@ from controlroom.shared import command_rules, drills
 from controlroom.shared.incidents import open_incidents
 from controlroom.shared.recording_player import RecordingSource, StreamSource
 from controlroom.shared.store import ScreenStore
+from engine.core.quantities import pluralize
 from engine.core.types import ManualResolution
 from engine.stream.briefs import IF_FROZEN, IF_REJECTED, IF_UNANSWERED
 from engine.stream.state import IncidentRow, ScreenState
@@ -483,7 +484,7 @@ class ConsoleApp(App[ExitChoice]):
         if text:
             self.copy_to_clipboard(text)
             lines = text.count("\n") + 1
-            self.notify(f"copied {lines} line{'s' if lines > 1 else ''}", timeout=2)
+            self.notify(f"copied {pluralize(lines, 'line')}", timeout=2)
 
     def on_panel_opened(self, message: Panel.Opened) -> None:
         """Show the full text of the selected item in a dialog."""

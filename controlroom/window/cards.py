@@ -14,6 +14,7 @@ from controlroom.window.scene.incident_timing import RESOLVED_SHOWN_S
 from controlroom.window.scene.map_objects import kind_and_name
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
+from engine.core.quantities import format_time_span
 from engine.stream.briefs import SEVERITY_NAMES
 from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import duration_label, state_label
@@ -249,7 +250,7 @@ def _users(state: ScreenState) -> list[Row]:
         return []
     look = HEALTH[users.health]
     lasts = (
-        f"for {_format_duration(max(0, state.at_ms - users.since_ms))}" if users.since_ms else ""
+        f"for {format_time_span(max(0, state.at_ms - users.since_ms))}" if users.since_ms else ""
     )
     said = CardText(
         (CardSpan("users ", DIM), CardSpan(f"{look.glyph} {cut(users.word, 36)}", look.colour)),
@@ -388,13 +389,6 @@ def notice_rows(state: ScreenState, wide: int = 64, approval: str = "") -> tuple
     for warning in list(state.warnings.values())[:2]:
         rows += wrapped(f"! warning: {warning.statement}", WARN, 3, wide)
     return tuple(rows)
-
-
-def _format_duration(milliseconds: int) -> str:
-    minutes, rest = divmod(max(0, milliseconds) // 1000, 60)
-    if not minutes:
-        return f"{rest} s"
-    return f"{minutes} min {rest:02} s" if minutes < 60 else f"{minutes // 60} h {minutes % 60} min"
 
 
 def card_text(card: Card) -> str:

@@ -55,7 +55,7 @@ from engine.backtest.wording import (
 )
 from engine.checks.model import CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
-from engine.platforms.discovered import pluralize
+from engine.core.quantities import pluralize
 
 __all__ = ["FoundIncidents", "find_incidents"]
 

@@ -41,6 +41,7 @@ from engine.backtest.wording import (
 )
 from engine.checks.registry import CHECKS
 from engine.core.installation import COMMAND
+from engine.core.quantities import pluralize
 from engine.core.redacted_fields import redact_fields
 from engine.incidents.postmortem import as_markdown
 from engine.incidents.postmortem.blocks import (
@@ -51,7 +52,6 @@ from engine.incidents.postmortem.blocks import (
     TableBlock,
 )
 from engine.incidents.postmortem.escaping import escape_markdown
-from engine.platforms.discovered import pluralize
 from engine.telemetry.context import ChangeEvent
 
 __all__ = [

@@ -12,7 +12,8 @@ from engine.backtest.proposals import looks_stateful
 from engine.backtest.query_plan import QueryPlan
 from engine.config.services import internal_name, toml
 from engine.core.installation import COMMAND
-from engine.platforms.discovered import kind_of, pluralize
+from engine.core.quantities import pluralize
+from engine.platforms.discovered import kind_of
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql.model import MEMORY, PastFinding
 

@@ -22,7 +22,7 @@ from engine.backtest.wording import (
 )
 from engine.checks.model import CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
-from engine.platforms.discovered import pluralize
+from engine.core.quantities import pluralize
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql.model import PastFinding
 

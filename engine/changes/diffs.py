@@ -12,8 +12,8 @@ from engine.changes.machine.job_lines import without_arguments
 from engine.changes.machine.subjects import HOST
 from engine.changes.masking import MAX_LINE_CHARS, LineMasker, Redactor, mask_label, mask_prose
 from engine.changes.observer import MAX_CONTENT_BYTES, ContentFormat, Part
-from engine.checks.wording import counted
 from engine.core.io import bounded_json
+from engine.core.quantities import pluralize
 from engine.core.redaction.names import SECRET_HINT
 from engine.core.types import ChangeKind
 
@@ -67,7 +67,7 @@ def masked_diff(old: Part | None, new: Part | None, redact: Redactor) -> str:
         size += min(len(text), MAX_LINE_CHARS)
         if len(shown) >= MAX_DIFF_LINES or size >= MAX_DIFF_CHARS:
             if left := sum(1 for _ in lines):
-                shown.append(f"({counted(left, 'more line')} not shown)")
+                shown.append(f"({pluralize(left, 'more line')} not shown)")
             break
     return "\n".join(shown)
 
@@ -134,7 +134,7 @@ def _host_summary(old: Part | None, new: Part | None, name: str, diff: str) -> s
         return f"{subject} changed"
     first = next((it for it in lines if it[0] == "+"), lines[0])
     verb = "added" if first[0] == "+" else "removed"
-    more = f" and {counted(len(lines) - 1, 'more line')} differ{'s' * (len(lines) == 2)}"
+    more = f" and {pluralize(len(lines) - 1, 'more line')} differ{'s' * (len(lines) == 2)}"
     return (
         f"{subject} changed: “{first[1:MAX_VERSION_CHARS]}” was {verb}{more if lines[1:] else ''}"
     )

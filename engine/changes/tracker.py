@@ -34,9 +34,9 @@ from engine.changes.restored_secrets import restored_secrets
 from engine.changes.undo_risks import undo_risks
 from engine.changes.undo_steps import undo_step
 from engine.checks.collector import ServiceTarget
-from engine.checks.wording import counted
 from engine.core.codec import digest_of, encode
 from engine.core.limitation import Limitation
+from engine.core.quantities import pluralize
 from engine.core.types import (
     ChangeInitiator,
     ChangeKind,
@@ -319,7 +319,7 @@ class ChangeTracker:
             *(
                 Limitation(
                     f"Changes to {self._label(names[0])}"
-                    + (f" and {counted(len(names) - 1, 'other file')}" if names[1:] else "")
+                    + (f" and {pluralize(len(names) - 1, 'other file')}" if names[1:] else "")
                     + f" of {service} are recorded, but cannot be undone without write access."
                 )
                 for service, names in read_only.items()
@@ -589,7 +589,7 @@ class ChangeTracker:
         names = (f"  {it.key[1]} {self._label(it.key[2])}" for it in further[:MAX_LISTED_PARTS])
         return replace(
             change,
-            summary=f"{change.summary}, and {counted(len(further), 'more part')} changed",
+            summary=f"{change.summary}, and {pluralize(len(further), 'more part')} changed",
             diff="\n".join((change.diff, "Changed at the same time:", *names)),
             is_version_change=False,
         )

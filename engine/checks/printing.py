@@ -9,7 +9,7 @@ from msgspec.structs import asdict
 from engine.checks.coverage import coverage_of
 from engine.checks.model import CheckFinding, CheckReport, CollectorStatus, FindingSeverity
 from engine.checks.registry import CHECKS
-from engine.checks.wording import counted
+from engine.core.quantities import pluralize
 from engine.topology.health import Availability, SiteHealth
 
 _MAX_SITES_NAMED, _MAX_WORK_NAMED = 3, 8
@@ -140,7 +140,7 @@ def _summary(report: CheckReport) -> str:
         (severities.count(FindingSeverity.CRITICAL), "critical problem"),
         (severities.count(FindingSeverity.WARNING), "warning"),
     )
-    found = " and ".join(counted(*it) for it in counts if it[0]) or "no problems"
+    found = " and ".join(pluralize(*it) for it in counts if it[0]) or "no problems"
     skipped = len(_unavailable(report))
-    rest = f" {counted(skipped, 'group')} of checks could not run." if skipped else ""
+    rest = f" {pluralize(skipped, 'group')} of checks could not run." if skipped else ""
     return f"Found {found}.{rest}"

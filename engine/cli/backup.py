@@ -10,8 +10,8 @@ from engine.cli.component import add_optional_data_dir, find_instance
 from engine.cli.transfer import TransferProgress
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_size
 from engine.server.data_dir.backup import back_up
-from engine.server.data_dir.disk_space import format_bytes
 
 __all__ = ["add_arguments", "run"]
 
@@ -36,7 +36,7 @@ def run(args: argparse.Namespace) -> int:
             heading = back_up(paths, args.file, time.time_ns() // 1_000_000, told)
     except Malformed as error:
         raise CommandError(str(error)) from None
-    packed = format_bytes(args.file.stat().st_size)
+    packed = format_size(args.file.stat().st_size)
     print(f"{args.file}: {heading.name}, {heading.agents} agents, {heading.files} files, {packed}")
     print(
         "the backup contains private keys: anyone who can read it can impersonate the agents "

@@ -7,6 +7,7 @@ from pathlib import Path
 from engine.cli import CommandError
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_size
 from engine.server.data_dir.contents import (
     LEDGER_LENGTH,
     MIB,
@@ -14,7 +15,7 @@ from engine.server.data_dir.contents import (
     usage_by_file,
     usage_by_kind,
 )
-from engine.server.data_dir.disk_space import DiskCapacity, describe_low_disk, format_bytes
+from engine.server.data_dir.disk_space import DiskCapacity, describe_low_disk
 from engine.server.data_dir.snapshot import files_below
 
 SMALL_FILE_BYTES = MIB // 4
@@ -32,7 +33,7 @@ def examine_disk(root: Path) -> Iterator[DoctorFinding]:
     found = usage_by_file(files_below(root))
     usage = shutil.disk_usage(root)
     trouble = describe_low_disk(DiskCapacity(usage.free, usage.total), str(root))
-    free = f"{format_bytes(usage.free)} of {format_bytes(usage.total)} free"
+    free = f"{format_size(usage.free)} of {format_size(usage.total)} free"
     if trouble:
         yield DoctorFinding(
             "disk", DoctorStatus.MISSING, f"{free}: {trouble}", _disk_usage_hint(root)
@@ -47,7 +48,7 @@ def examine_disk(root: Path) -> Iterator[DoctorFinding]:
             yield _usage_finding(share, root)
     count, size = sum(it.files for it in small), sum(it.size for it in small)
     yield DoctorFinding(
-        format_bytes(size), DoctorStatus.OK, f"in {count} small files, each within its size limit"
+        format_size(size), DoctorStatus.OK, f"in {count} small files, each within its size limit"
     )
 
 
@@ -56,7 +57,7 @@ def _usage_finding(share: FileKindUsage, root: Path) -> DoctorFinding:
     if kind is None:
         why = f"{share.name}: Incident Commander does not create this file"
         return DoctorFinding(
-            format_bytes(share.size), DoctorStatus.OPTIONAL, why, f"inspect {root / share.name}"
+            format_size(share.size), DoctorStatus.OPTIONAL, why, f"inspect {root / share.name}"
         )
     if kind.limit is None:
         bound = (
@@ -65,17 +66,17 @@ def _usage_finding(share: FileKindUsage, root: Path) -> DoctorFinding:
             else f"limited by {kind.bounded_by}"
         )
         return DoctorFinding(
-            format_bytes(share.size),
+            format_size(share.size),
             DoctorStatus.OK,
             f"{share.name}{many}: {kind.holds}, {bound}",
         )
-    most = format_bytes(kind.limit * share.files)
+    most = format_size(kind.limit * share.files)
     detail = f"{share.name}{many}: {kind.holds}, at most {most} ({kind.bounded_by})"
     if share.is_over:
         return DoctorFinding(
-            format_bytes(share.size), DoctorStatus.MISSING, detail, _restart_hint(root)
+            format_size(share.size), DoctorStatus.MISSING, detail, _restart_hint(root)
         )
-    return DoctorFinding(format_bytes(share.size), DoctorStatus.OK, detail)
+    return DoctorFinding(format_size(share.size), DoctorStatus.OK, detail)
 
 
 def _restart_hint(root: Path) -> str:

@@ -7,13 +7,13 @@ from pathlib import Path
 from engine.checks.synthetic.collectors import STATE_DIRECTORY
 from engine.checks.synthetic.heartbeats import ping_finding, ping_path
 from engine.checks.synthetic.read.heartbeats import SECRET_FILE, load_pings
-from engine.checks.wording import duration
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.redacted_output import reveal
 from engine.config.loader import settings_of
 from engine.core.codec import Malformed
 from engine.core.net.token import read_token
 from engine.core.paths import DataPaths
+from engine.core.quantities import format_duration
 
 
 def examine_heartbeats(root: Path) -> Iterator[DoctorFinding]:
@@ -48,7 +48,7 @@ def examine_heartbeats(root: Path) -> Iterator[DoctorFinding]:
                 "heartbeat", DoctorStatus.WARN, f"{finding.summary} Its URL is {url}"
             )
         else:
-            age = duration(now_ms - state.succeeded_ms)
+            age = format_duration(now_ms - state.succeeded_ms)
             yield DoctorFinding(
                 "heartbeat", DoctorStatus.OK, f"{job.name}: succeeded {age} ago at {url}"
             )

@@ -25,6 +25,7 @@ from engine.core.process.exit_record import read_all_exits
 from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
+from engine.core.quantities import format_duration
 from engine.incidents.postmortem.escaping import plain
 from engine.notify.engine_status import FAILING_CHANNEL, FAILING_HANDOVER
 from engine.server.actuator.actuator_status import wait_for_actuator
@@ -175,10 +176,7 @@ def _unparsed_lines(row: SourceRow) -> DoctorFinding:
 
 
 def _ago(ms: int) -> str:
-    seconds = max(0, ms) // 1_000
-    if seconds < 10:
-        return "now"
-    return f"{seconds} s ago" if seconds < 120 else f"{seconds // 60} min ago"
+    return "now" if ms < 10_000 else f"{format_duration(ms)} ago"
 
 
 def _service(row: ServiceRow) -> DoctorFinding:

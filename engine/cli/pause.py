@@ -16,7 +16,7 @@ from engine.cli.submit import fetch_config_status, own_node, resolve_service, su
 from engine.consensus.cluster.instances import label_of
 from engine.consensus.state_machine.maintenance_windows import MAX_NODE_WINDOW_MS
 from engine.core.codec import Malformed
-from engine.core.durations import parse_duration_s
+from engine.core.quantities import parse_duration_s
 from engine.core.types import MAX_TEXT, CommandId, MaintenanceEnded, MaintenanceStarted, ServiceName
 
 __all__ = ["add_arguments", "run"]

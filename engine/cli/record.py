@@ -1,11 +1,11 @@
 """``lab record``: saves a period of live telemetry, so that ``lab evaluate`` can replay it."""
 
 import argparse
-import re
 from datetime import datetime
 from pathlib import Path
 
 from engine.cli import CommandError
+from engine.cli.pause import parse_duration_argument
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
@@ -16,9 +16,7 @@ from engine.stream.local_instances import EngineLocator
 from engine.telemetry.buffer import buffer_time_range
 from engine.telemetry.recorder import export_recording
 
-__all__ = ["add_arguments", "parse_seconds", "parse_timestamp", "run"]
-
-_UNITS = {"s": 1.0, "m": 60.0, "h": 3_600.0}
+__all__ = ["add_arguments", "parse_timestamp", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -51,7 +49,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--last",
-        type=parse_seconds,
+        type=parse_duration_argument,
         metavar="DURATION",
         help=(
             "save only the most recent telemetry, such as the last 90s, 10m or 2h (default: "
@@ -79,18 +77,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default="",
         help="state the licence under which others may use the recording (default: none)",
     )
-
-
-def parse_seconds(text: str) -> float:
-    """Parse a duration such as ``90s`` into seconds.
-
-    Raises:
-        ArgumentTypeError: ``text`` is not a duration.
-    """
-    match = re.fullmatch(r"(\d+(?:\.\d+)?)([smh])", text)
-    if match is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a duration. Examples: 90s, 10m, 2h")
-    return float(match[1]) * _UNITS[match[2]]
 
 
 def parse_timestamp(text: str) -> float:

@@ -8,6 +8,7 @@ from engine.cli.node_report import paging_finding
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from engine.core.quantities import pluralize
 from engine.core.types import AgentId, AuthorId
 from engine.server.nodes.agent_placement import ENGINE_HOST
 from engine.server.nodes.enrolment import server_at
@@ -74,7 +75,7 @@ def _decisions(critical: tuple[str, ...], hosts: int, agents: int) -> DoctorFind
         return DoctorFinding("redundancy", DoctorStatus.OK, detail)
     named = ", ".join(it or "the engine's host" for it in critical)
     missing = agents - hosts
-    more = f"add {missing} more node{'s' if missing > 1 else ''}, then run: {SPREAD}"
+    more = f"add {pluralize(missing, 'more node')}, then run: {SPREAD}"
     return DoctorFinding(
         "redundancy",
         DoctorStatus.WARN,

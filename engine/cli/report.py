@@ -13,8 +13,8 @@ from engine.cli.component import find_instance
 from engine.cli.engine_selection import add_engine_arguments, run_remotely
 from engine.cli.pause import parse_duration_argument
 from engine.core.codec import Malformed
-from engine.core.durations import UNITS_S
 from engine.core.paths import DataPaths
+from engine.core.quantities import UNITS_S
 from engine.stream.labels import status_label
 
 if TYPE_CHECKING:

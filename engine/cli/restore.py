@@ -13,6 +13,7 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
+from engine.core.quantities import pluralize
 from engine.incidents.postmortem.escaping import plain
 from engine.server.data_dir.restore import RestoreResult, restore
 
@@ -56,7 +57,7 @@ def run(args: argparse.Namespace) -> int:
 def _summary_lines(found: RestoreResult, run: Path) -> Iterator[str]:
     heading = found.heading
     made = datetime.fromtimestamp(heading.made_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    open_ = f"{found.open_incidents} incident{'s' * (found.open_incidents != 1)} open"
+    open_ = f"{pluralize(found.open_incidents, 'incident')} open"
     yield f"{run}: restored {heading.name} as of {made}: {found.entries} entries, {open_}"
     if found.ledger_damage:
         yield (

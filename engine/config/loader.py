@@ -35,10 +35,10 @@ from engine.consensus.cluster.policy import (
 )
 from engine.core.aws.secret_references import SecretReference, parse_references
 from engine.core.codec import Malformed, digest_of, encode
-from engine.core.durations import parse_duration_s
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import make_private, read_toml
 from engine.core.paths import DataPaths
+from engine.core.quantities import parse_duration_s
 from engine.core.types import Policy, SignalKind
 from engine.host.command_safety import objection_to
 from engine.integrations.aws.scope import AwsConfig

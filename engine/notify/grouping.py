@@ -10,6 +10,7 @@ import msgspec
 
 from engine.core.codec import digest_of
 from engine.core.installation import COMMAND
+from engine.core.quantities import pluralize
 from engine.notify.engine_status import (
     EngineStatusReport,
     EscalationAlarm,
@@ -634,5 +635,5 @@ def _numbered(case: IncidentGroup, text: str) -> str:
 def _and_others(titles: Sequence[str]) -> str:
     """Return a combined title, such as ``payments crashed (and 2 more incidents)``."""
     more = len(titles) - 1
-    others = f" (and {more} more incident{'s' if more > 1 else ''})" if more else ""
+    others = f" (and {pluralize(more, 'more incident')})" if more else ""
     return f"{titles[0]}{others}"

@@ -323,11 +323,3 @@ def recovery_facts(message: NotificationMessage, zone: tzinfo | None) -> list[No
             "Users", f"{since}; the incident stays open until all agents confirm the recovery"
         )
     ]
-
-
-def format_seconds(seconds: int) -> str:
-    """Format a duration as ``40 s``, ``12 min`` or ``3 h 5 min``."""
-    if seconds < 120:
-        return f"{max(0, seconds)} s"
-    minutes = seconds // 60
-    return f"{minutes} min" if minutes < 120 else f"{minutes // 60} h {minutes % 60} min"

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator, Mapping
 import msgspec
 
 from engine.core.installation import COMMAND
+from engine.core.quantities import pluralize
 from engine.notify.engine_status import (
     ActiveWarning,
     EngineStatusReport,
@@ -152,7 +153,7 @@ def _is_kept(group: _WarningGroup, now_ms: int, standing: Collection[str]) -> bo
 def _message(group: _WarningGroup, fleet: str) -> NotificationMessage:
     findings = tuple(group.findings.values())
     more = len(findings) - 1
-    others = f" (and {more} more warning{'s' if more > 1 else ''})" if more else ""
+    others = f" (and {pluralize(more, 'more warning')})" if more else ""
     began = (it.since_ms for it in findings if 0 < it.since_ms < group.opened_ms)
     return NotificationMessage(
         name=group.name,

@@ -28,7 +28,6 @@ __all__ = [
     "known_stores",
     "may_hold_queues",
     "one_line",
-    "pluralize",
     "service_kind",
 ]
 
@@ -408,8 +407,3 @@ def _stores_named(program: str) -> list[StoreNames]:
 def one_line(text: str) -> str:
     """Return ``text`` as one printable line, because labels may contain newlines or colour codes."""
     return "".join(it if it.isprintable() else " " for it in text).strip()[:120]
-
-
-def pluralize(number: int, word: str) -> str:
-    """Return a count with its noun, such as ``1 service`` or ``3 services``."""
-    return f"{number} {word}{'' if number == 1 else 's'}"

@@ -14,7 +14,7 @@ from engine.consensus.cluster.command_triggers import (
     TriggerText,
 )
 from engine.core.codec import Malformed, digest_of, encode
-from engine.core.durations import parse_duration_s
+from engine.core.quantities import parse_duration_s
 from engine.remediation.resources.bindings import Binding
 
 MAX_TIMEOUT_S = 600

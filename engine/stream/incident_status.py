@@ -4,6 +4,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from engine.core.quantities import format_time_span
 from engine.stream.briefs import IncidentBrief
 from engine.stream.labels import status_label
 from engine.stream.state import NO_DATA, ScreenState, TrendRow
@@ -64,23 +65,6 @@ def fix_label(status: str, done: str, *, is_closed: bool) -> str:
     """Return the actions that were ``done`` in an incident, followed by a fix that waits or runs."""
     pending = _FIX_STATES.get(status, "").lower()
     return "; ".join(filter(None, (done, pending))) or (NOTHING_DONE if is_closed else NOTHING_YET)
-
-
-def format_time_span(ms: int) -> str:
-    """Format a duration: ``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min``, ``2 d 4 h``."""
-    seconds = max(0, ms) / 1_000
-    if seconds < 9.95:
-        return f"{seconds:.1f} s"
-    left = round(seconds)
-    for size, unit, part, smaller in (
-        (86_400, "d", 3_600, "h"),
-        (3_600, "h", 60, "min"),
-        (60, "min", 1, "s"),
-    ):
-        if left >= size:
-            rest = left % size // part
-            return f"{left // size} {unit}" + (f" {rest} {smaller}" if rest else "")
-    return f"{left} s"
 
 
 def duration_label(incident: TimedIncident, now_ms: int = 0) -> str:

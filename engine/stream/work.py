@@ -1,5 +1,6 @@
 """The order and the texts of workers, queues and scheduled jobs, which all UI clients share. No I/O."""
 
+from engine.core.quantities import format_duration
 from engine.stream.state import Health, ScreenState, WorkRow
 from engine.stream.system_map import state_counts
 
@@ -40,5 +41,4 @@ def work_note(row: WorkRow) -> str:
 
 
 def _span(ms: int) -> str:
-    units = (("days", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1_000))
-    return next((f"{ms // size} {unit}" for unit, size in units if ms >= 2 * size), "1 s")
+    return format_duration(ms) if ms >= 2_000 else "1 s"

@@ -11,9 +11,9 @@ from engine.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS
 from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
+from engine.core.quantities import format_time_span, pluralize
 from engine.core.truncate import first_clause
 from engine.core.types import ChangeInitiator, ChangeKind, ChangeVerdict, CitationKind, FaultKind
-from engine.stream.incident_status import format_time_span as format_time_span
 from engine.summary.actions import actor_name
 from engine.summary.builder import is_about_database
 from engine.summary.change_text import KIND_NAMES, as_one_change, change_statement, shared_edits
@@ -711,7 +711,7 @@ def describe_change(it: PrecedingChange, most: int = MAX_QUOTED_NOTES) -> str:
     named = [f"“{one}”" for one in between.newest[:most]]
     more = between.count - len(named)
     named += [f"{more:,} more"] if more else []
-    commits = f"{between.count:,} commit{'s' if between.count > 1 else ''}"
+    commits = pluralize(between.count, "commit")
     return f"{it.text} {'without' if between.is_back else 'with'} {commits}: {join_with_and(named)}"
 
 
@@ -730,11 +730,11 @@ def describe_change_coverage(account: IncidentSummary) -> list[str]:
             "Changes from before the incident are unknown: monitoring had just begun."
         ]
     unit_ms = HOUR_MS if found.quiet_ms >= HOUR_MS else MINUTE_MS
-    span = wording.counted(found.quiet_ms // unit_ms, "hour" if unit_ms == HOUR_MS else "minute")
+    span = pluralize(found.quiet_ms // unit_ms, "hour" if unit_ms == HOUR_MS else "minute")
     nothing = "No change was seen" if found.unseen else "Nothing changed"
     if found.unrelated:
         nothing += " in the affected services or their dependencies"
-        sentences.insert(0, f"Other services had {wording.counted(found.unrelated, 'change')}.")
+        sentences.insert(0, f"Other services had {pluralize(found.unrelated, 'change')}.")
     if found.compared:
         sentences.insert(0, f"Compared: {', '.join(found.compared)}.")
     return [f"{nothing} in the {span} before the incident.", *sentences]

@@ -4,11 +4,11 @@ from typing import assert_never
 
 from engine.changes.model import SHORT_ID_CHARS
 from engine.changes.undo_risks import PATH_PERMISSIONS
-from engine.checks.wording import size
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.consensus.cluster.action_guards import is_worker_restart
 from engine.consensus.cluster.catalogues import BLOCK_CLIENT, DRAIN_INSTANCE, RESTART_EXHAUSTED
 from engine.consensus.cluster.generic_actions import block_seconds
+from engine.core.quantities import format_size
 from engine.core.types import (
     CloseIdleConnections,
     DrainReplica,
@@ -65,7 +65,12 @@ def guarded_action_phrase(action: GuardedAction) -> tuple[str, ...]:  # noqa: C9
         case FreeDiskSpace(_, mount, category, _, max_bytes):
             files = _CATEGORY_NAMES.get(category, f"the listed files ({category})")
             where = _named("filesystem", mount)
-            return "[delete|deleted] {} from {} to free up to {}", files, where, size(max_bytes)
+            return (
+                "[delete|deleted] {} from {} to free up to {}",
+                files,
+                where,
+                format_size(max_bytes),
+            )
         case ReloadService(service):
             return "[reload|reloaded] {} to serve a valid certificate", service
         case RenewCertificate(service):

@@ -21,7 +21,8 @@ import webencodings
 
 from engine.consensus.cluster.fleet_manifest import Manifest, Objective
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import format_size, read_bounded_text
+from engine.core.io.bounded_files import read_bounded_text
+from engine.core.quantities import format_size
 from engine.telemetry.context import ChangeEvent, ExternalPage, MetricLimit
 from engine.telemetry.records import (
     MAX_BODY,

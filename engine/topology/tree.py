@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Literal, NamedTuple
 
+from engine.core.quantities import pluralize
 from engine.topology.builder import is_external
 from engine.topology.model import Connection, Instance, Omission, Route, Site, SystemMap
 from engine.topology.proxy.model import RouteKind
@@ -112,7 +113,7 @@ def _instances_text(instances: Sequence[Instance]) -> str:
     if not nodes:
         return f"{count} instances" if count > 1 else ""
     where = ", ".join(nodes) if len(nodes) <= MAX_NODES_SHOWN else f"{len(nodes)} nodes"
-    return f"{count} pod{'s' * (count > 1)} on {where}"
+    return f"{pluralize(count, 'pod')} on {where}"
 
 
 def tree_lines(

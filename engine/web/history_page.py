@@ -3,7 +3,8 @@
 import math
 from datetime import tzinfo
 
-from engine.stream.incident_status import duration_label, format_time_span
+from engine.core.quantities import format_time_span
+from engine.stream.incident_status import duration_label
 from engine.stream.labels import status_label
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import IncidentHistory

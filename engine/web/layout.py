@@ -7,6 +7,7 @@ from datetime import datetime, tzinfo
 from html import escape
 from urllib.parse import quote
 
+from engine.core.quantities import format_milliseconds
 from engine.core.redaction import redact_output
 from engine.notify.message import to_plain_line
 from engine.stream.briefs import SEVERITY_NAMES
@@ -158,9 +159,7 @@ def format_latency(milliseconds: float | None) -> str:
     """Format a latency. None and 0 mean that it is not measured."""
     if not milliseconds:
         return NOT_MEASURED
-    if milliseconds < 1:
-        return "<1 ms"
-    return f"{milliseconds:.0f} ms" if milliseconds < 1_000 else f"{milliseconds / 1_000:.1f} s"
+    return "<1 ms" if milliseconds < 1 else format_milliseconds(milliseconds)
 
 
 def live_parts(content: Page) -> dict[str, str]:

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from datetime import tzinfo
 from html import escape
 
+from engine.core.quantities import pluralize
 from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import fleet_notices
 from engine.stream.service_names import names_of
@@ -66,7 +67,7 @@ def overview_page(
     """Lay out the state of the whole fleet, with the most urgent things first."""
     incidents = [it for it in incident_rows(state) if not it.closed_ms]
     services = sorted(state.services.values(), key=lambda it: (_URGENCY.index(it.health), it.name))
-    count = f"{len(incidents)} open incident{'' if len(incidents) == 1 else 's'}"
+    count = pluralize(len(incidents), "open incident")
     title = count if incidents else "Status unknown" if warning else _quiet_title(state)
     healthy = sum(it.health is Health.OK for it in services)
     facts = [f"{healthy} of {len(services)} services healthy"]

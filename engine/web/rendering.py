@@ -13,11 +13,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.core.types import MAX_TEXT
 from engine.notify.engine_status import NotificationField, NotificationStage
 from engine.notify.message import (
     NotificationMessage,
-    format_seconds,
     format_time_of_day,
     lines_of,
     recovery_facts,
@@ -215,7 +215,7 @@ def _impact_figure(sheet: IncidentPageData, zone: tzinfo | None) -> str:
     if len(curve.failing) < 2 or curve.worst == UNKNOWN:
         return ""
     requests = request_name(sheet.subject)
-    step = format_seconds(curve.step_ms // 1_000)
+    step = format_time_span(curve.step_ms)
     caption = f"{format_user_share(curve.worst)} of {requests} failed in the worst {step}"
     told = capitalize_first(to_plain_line(caption if curve.worst else f"no {requests} failed"))
     picture = render_curve_svg(curve, message.since_ms, message.ended_ms, told, zone)

@@ -8,8 +8,8 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import counted, duration, size
 from engine.checks.work import JOB_FAILED, JOB_MISSED, JOB_OUTPUT, JOB_UNFINISHED
+from engine.core.quantities import format_duration, format_size, pluralize
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.walk.errors import LoggedError, quoted
 from engine.work.log_lines import (
@@ -146,7 +146,7 @@ def _missed(reading: JobReading) -> _Problem | None:
         verb = "may not start again" if job.runs and not job.missed else "does not start"
         return _Problem(JOB_MISSED, f"{verb}, because {job.obstacle}", job.missed)
     if job.missed:
-        return _Problem(JOB_MISSED, f"has missed {counted(job.missed, 'start')}", job.missed)
+        return _Problem(JOB_MISSED, f"has missed {pluralize(job.missed, 'start')}", job.missed)
     return None
 
 
@@ -172,7 +172,7 @@ def _unfinished(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem
     )
     return _Problem(
         JOB_UNFINISHED,
-        f"has not finished after {duration(age_ms)} (process {running[0].pid})",
+        f"has not finished after {format_duration(age_ms)} (process {running[0].pid})",
         max(1, age_ms // (job.period_ms or age_ms)),
         " ".join(filter(None, reasons)),
         is_blocked or idle_ms >= IDLE_MS,
@@ -213,7 +213,7 @@ def _held_back(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem 
     age_ms = now_ms - memory.succeeded_ms
     if not (reading.waits_for_state and runs[1:] and memory.succeeded_ms):
         return None
-    clause = f"has not succeeded for {duration(age_ms)}"
+    clause = f"has not succeeded for {format_duration(age_ms)}"
     reason = "Its condition is false, or it fails silently."
     return (
         _Problem(JOB_OUTPUT, clause, len(runs), reason, False)
@@ -243,7 +243,7 @@ def _small_report(reading: JobReading, memory: JobMemory) -> _Problem | None:
     small = list(takewhile(lambda it: it * TINY_FRACTION < min(usual), reversed(sizes)))
     if not small:
         return None
-    clause = f"reported only {size(small[0])} instead of the usual {size(usual[-1])}"
+    clause = f"reported only {format_size(small[0])} instead of the usual {format_size(usual[-1])}"
     return _Problem(JOB_OUTPUT, clause, len(small), _own_words(reading), False)
 
 
@@ -271,10 +271,10 @@ def _small_output(reading: JobReading, memory: JobMemory) -> _Problem | None:
     newest_ms = max((it.run_ms for it in memory.outputs.values()), default=0)
     for it in memory.outputs.values():
         if it.small and it.run_ms == newest_ms and (it.is_regular or it.is_empty):
-            usual = f" instead of the usual {size(it.sizes[-1])}" if it.sizes else ""
+            usual = f" instead of the usual {format_size(it.sizes[-1])}" if it.sizes else ""
             return _Problem(
                 JOB_OUTPUT,
-                f"wrote only {size(it.last.size)}{usual} to {it.last.path}",
+                f"wrote only {format_size(it.last.size)}{usual} to {it.last.path}",
                 it.small,
                 _own_words(reading) if _has_error(reading) else "",
                 it.is_empty or _has_error(reading),
@@ -320,8 +320,8 @@ def _skipped(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem | 
     if lock and lock.owner:
         reason = f"{lock.owner} holds its lock {lock.path}."
     clause = (
-        f"wrote no output in {counted(skips, 'run')}: "
-        f"{last.path} is {duration(now_ms - last.at_ms)} old"
+        f"wrote no output in {pluralize(skips, 'run')}: "
+        f"{last.path} is {format_duration(now_ms - last.at_ms)} old"
     )
     reason = f"{reason} {_own_words(reading)}"
     return _Problem(JOB_OUTPUT, clause, skips, reason.strip(), is_proven, command)
@@ -368,7 +368,7 @@ def _state(
     if running := next((it for it in job.runs if it.pid), None):
         age_ms = max(0, now_ms - running.started_ms)
         is_stale = age_ms > max(MIN_OVERRUN_MS, 2 * job.period_ms)  # An old success says little.
-        return Availability.UNKNOWN if is_stale else state, f"running for {duration(age_ms)}"
+        return Availability.UNKNOWN if is_stale else state, f"running for {format_duration(age_ms)}"
     if job.remark or not ended:
         return Availability.UNKNOWN, job.remark or "no run is on record"
     written = (
@@ -382,7 +382,7 @@ def _state(
     offer = "" if job.is_packaged else f"; {HEARTBEAT_OFFER}"
     if file := next(written, None):
         doubt = "" if is_good else f", but its result is not checked{offer}"
-        return state, f"wrote {size(file.size)} to {file.path}{doubt}"
+        return state, f"wrote {format_size(file.size)} to {file.path}{doubt}"
     if is_good:
         return state, "succeeded" if ended[-1].failure == "" else "its output reports success"
     return state, f"it starts, but its result is not checked{offer}"

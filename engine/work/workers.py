@@ -9,8 +9,8 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import duration
 from engine.checks.work import WORKER_BLOCKED, WORKER_DISCONNECTED, WORKER_STALLED
+from engine.core.quantities import format_duration
 from engine.topology.health import Availability, WorkHealth, WorkKind
 from engine.work.jobs import HEARTBEAT_OFFER
 from engine.work.model import Wait
@@ -159,7 +159,7 @@ def judge_worker(
         if not it.is_regular or now_ms - it.last_ms < min(it.limit_ms, late.limit_ms)
     }
     goes_on = any(it.is_regular for it in going.values())
-    silence = f"has made no progress for {duration(now_ms - late.last_ms)}"
+    silence = f"has made no progress for {format_duration(now_ms - late.last_ms)}"
     health = WorkHealth(name, WorkKind.WORKER, service=name, succeeded_ms=late.last_ms)
     reason = _reason(memory, late, situation, now_ms, once=once)
     if reason or situation.excuse:
@@ -179,7 +179,7 @@ def judge_worker(
         return _on_time(name, replace(memory, rhythms=going), now_ms, once=once)
     is_harmless = memory.stalled_ms != late.last_ms and situation.started_ms <= late.last_ms
     memory = replace(memory, pause_ms=late.last_ms * is_harmless)
-    quiet = duration(now_ms - late.last_ms)
+    quiet = format_duration(now_ms - late.last_ms)
     if situation.has_queue or _is_usual(memory, late, now_ms):
         state = Availability.UNKNOWN if situation.is_queue_unknown else Availability.UP
         return WorkerVerdict(memory, replace(health, state=state, detail=f"quiet for {quiet}"))
@@ -273,7 +273,7 @@ def _is_usual(memory: WorkerMemory, late: Rhythm, now_ms: int) -> bool:
 
 
 def _period(gap_ms: int) -> str:
-    return duration(gap_ms + 500) if gap_ms >= 1_500 else "second"
+    return format_duration(gap_ms + 500) if gap_ms >= 1_500 else "second"
 
 
 def _finding(
@@ -285,7 +285,7 @@ def _finding(
         severity=severity,
         object=CheckedObject("service", name),
         service=name,
-        summary=f"The worker {name} has logged no progress for {duration(silent_ms)}. {reason}",
+        summary=f"The worker {name} has logged no progress for {format_duration(silent_ms)}. {reason}",
         details=(f"It used to log the same line about every {_period(late.gap_ms)}.",),
         value=silent_ms // 1_000,
         limit=late.limit_ms // 1_000,

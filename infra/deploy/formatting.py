@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
+from engine.core.quantities import pluralize
 from engine.incidents.postmortem.escaping import plain
-from engine.platforms.discovered import pluralize
 from infra.deploy.journal import DeployProgress
 from infra.deploy.plan import (
     CostItem,

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from engine.platforms.discovered import pluralize
+from engine.core.quantities import pluralize
 from infra.account_facts import PlanNote
 from infra.deploy.cost import cost_breakdown, idle_cost_usd, plan_metadata
 from infra.deploy.permissions import broadened_permissions

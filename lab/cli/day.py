@@ -217,7 +217,7 @@ def _announce_and_confirm(
     Raises:
         CommandError: The user declined.
     """
-    from engine.platforms.discovered import pluralize
+    from engine.core.quantities import pluralize
 
     faults = [it for it in left if not (it.quiet or it.planned)]
     minutes = (sum(it.lasts_s for it in faults) + 2 * day.after_s * len(left)) / 60

@@ -227,7 +227,7 @@ async def interruptible(work: Coroutine[None, None, int]) -> int:
 
 
 async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int:
-    from engine.incidents.postmortem.wording import format_elapsed
+    from engine.core.quantities import format_time_span
     from lab.comparison.schedule import PlannedRun, expected_s
 
     print(
@@ -238,7 +238,7 @@ async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
     policies: list[Responder] = args.policy or ["swarm"]
     tasks = [PlannedRun(plan, policy) for policy in policies for plan in plans]
     if len(tasks) > 1:
-        takes = format_elapsed(round(1_000 * expected_s(tasks, args.cap, {})))
+        takes = format_time_span(round(1_000 * expected_s(tasks, args.cap, {})))
         print(
             f"{len(tasks)} runs, about {takes}; Ctrl-C stops them and removes the injected fault",
             flush=True,

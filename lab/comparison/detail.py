@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 
 from engine.core.installation import COMMAND
+from engine.core.quantities import pluralize
 from engine.incidents.postmortem.blocks import (
     AttachmentsBlock,
     Block,
@@ -10,7 +11,6 @@ from engine.incidents.postmortem.blocks import (
     Paragraph,
     TableBlock,
 )
-from engine.platforms.discovered import pluralize
 from lab.comparison.prevention import WITH, pairs_of, summarize_fault_free_runs
 from lab.comparison.resilience import ResilienceScore
 from lab.comparison.run_store import StoredRun

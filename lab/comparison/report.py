@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator
 
+from engine.core.quantities import pluralize
 from engine.incidents.postmortem.blocks import (
     Block,
     CollapsibleBlock,
@@ -11,7 +12,6 @@ from engine.incidents.postmortem.blocks import (
     TableBlock,
 )
 from engine.incidents.postmortem.wording import join_with_and
-from engine.platforms.discovered import pluralize
 from lab.comparison.comparison import ResponderComparison
 from lab.comparison.detail import format_seconds, one_run, prevention, resilience
 from lab.comparison.figures import (

@@ -11,8 +11,7 @@ import msgspec
 from chaos.drill.measurement import RunRecord, aborted_run_record
 from chaos.drill.report import run_line
 from engine.core.codec import Malformed
-from engine.incidents.postmortem.wording import format_elapsed
-from engine.platforms.discovered import pluralize
+from engine.core.quantities import format_time_span, pluralize
 from lab.comparison.figures import is_valid_run
 from lab.comparison.run_store import ComparisonRunStore, StoredRun
 from lab.comparison.run_timeline import certificates_of, postmortems_of, steps_of
@@ -107,7 +106,7 @@ class ComparisonRunner:
     def _time_for(self, tasks: Sequence[PlannedRun]) -> str:
         took_s = {run.cell: run.took_s for run in self._kept if run.record.carried_out}
         takes_s = expected_s(tasks, self._cap_s, took_s) / min(self._at_once, len(tasks))
-        return format_elapsed(round(1_000 * takes_s))
+        return format_time_span(round(1_000 * takes_s))
 
     async def _one(self, task: PlannedRun) -> StoredRun:
         loop = asyncio.get_running_loop()

@@ -5,8 +5,8 @@ from statistics import median
 
 import msgspec
 
-from engine.incidents.postmortem.wording import format_elapsed, join_with_and
-from engine.platforms.discovered import pluralize
+from engine.core.quantities import format_time_span, pluralize
+from engine.incidents.postmortem.wording import join_with_and
 from lab.soak.scoring import SoakOutcome, SoakVerdict
 
 HEAD = ("", "scenario", "noticed", "blamed", "actions", "outcome")
@@ -60,7 +60,7 @@ def _row(it: SoakVerdict) -> tuple[str, ...]:
     return (
         _GLYPHS[it.right],
         it.scene,
-        NOTHING if it.noticed_s is None else format_elapsed(round(1_000 * it.noticed_s)),
+        NOTHING if it.noticed_s is None else format_time_span(round(1_000 * it.noticed_s)),
         ", ".join(blamed) or (NOTHING if it.noticed_s is None else "none"),
         ", ".join(it.done) or NOTHING,
         describe_outcome(it),
@@ -75,7 +75,7 @@ def describe_outcome(it: SoakVerdict) -> str:
     elif it.in_vain:
         words.append(f"{pluralize(it.in_vain, 'false alarm')} afterwards")
     if it.mended_s is not None:
-        words[0] += f" after {format_elapsed(round(1_000 * it.mended_s))}"
+        words[0] += f" after {format_time_span(round(1_000 * it.mended_s))}"
     if it.needless:
         words.append(pluralize(it.needless, "needless action"))
     if it.why:
@@ -107,7 +107,10 @@ def summary_lines(results: Sequence[SoakVerdict], cost: MonitoringCost) -> Itera
     )
     noticed = [1_000 * it.noticed_s for it in results if it.noticed_s is not None]
     if noticed:
-        usual, most = format_elapsed(round(median(noticed))), format_elapsed(round(max(noticed)))
+        usual, most = (
+            format_time_span(round(median(noticed))),
+            format_time_span(round(max(noticed))),
+        )
         yield f"noticed after {usual} (median), {most} at most"
     yield f"monitoring costs {_costs(cost)}"
 

@@ -19,8 +19,9 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared.playback import Playback
 from controlroom.shared.store import LinkStatus, ScreenStore
+from engine.core.quantities import format_time_span, pluralize
 from engine.stream.briefs import SEVERITY_NAMES
-from engine.stream.incident_status import duration_label, format_time_span
+from engine.stream.incident_status import duration_label
 from engine.stream.labels import status_label
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import IncidentDetails, IncidentHistory
@@ -79,7 +80,7 @@ def reliability_text(history: IncidentHistory, zone: tzinfo | None = None) -> st
     if share is not None and history.recorded_since_ms:
         began = datetime.fromtimestamp(history.recorded_since_ms / 1_000, UTC).astimezone(zone)
         available += f" since {began:%b %d %H:%M}"
-    return f"{count} incident{'' if count == 1 else 's'}, MTTR {mttr}, availability {available}"
+    return f"{pluralize(count, 'incident')}, MTTR {mttr}, availability {available}"
 
 
 def _short_duration(ms: float) -> str:
@@ -164,7 +165,7 @@ def list_top(found: int, of: int, said: str, store: ScreenStore, width: int) -> 
 
     If a progress message is given, it replaces the count.
     """
-    count = f"{of} incident{'' if of == 1 else 's'}"
+    count = pluralize(of, "incident")
     count = count if found == of else f"{found} of {count}"
     left = (TextSpan(" HISTORY  ", TextRole.ACCENT), TextSpan(said or count))
     right = now_span(store)

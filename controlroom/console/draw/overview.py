@@ -20,12 +20,12 @@ from controlroom.console.draw.text import (
     fit_to_width,
     header_line,
     health_span,
-    milliseconds,
     percent,
     table_line,
     wrap_exact,
 )
 from controlroom.shared.incidents import brief_of, name_of, open_incidents
+from engine.core.quantities import format_milliseconds
 from engine.stream.incident_status import duration_label
 from engine.stream.mutes import describe_mute, labelled_mute
 from engine.stream.service_status import host_health, service_traffic
@@ -111,7 +111,7 @@ def _service_line(
         "errors": _NOTHING
         if errors is None
         else TextSpan(percent(errors), error_role if errors else TextRole.DIM),
-        "latency": TextSpan(milliseconds(latency_ms)) if latency_ms else _NOTHING,
+        "latency": TextSpan(format_milliseconds(latency_ms)) if latency_ms else _NOTHING,
         "node": TextSpan(clean(row.place) or ENGINE, TextRole.DIM),
         "status": TextSpan(f"◆ {note or 'likely cause'}", TextRole.BROKEN)
         if is_suspect

@@ -28,12 +28,12 @@ from controlroom.console.draw.text import (
     fit_to_width,
     header_line,
     health_span,
-    milliseconds,
     percent,
     table_line,
     wrap_exact,
 )
 from controlroom.shared.log_tail import LogTail, TailLine
+from engine.core.quantities import format_milliseconds, pluralize
 from engine.stream.changes import with_short_paths
 from engine.stream.findings import ShownFinding
 from engine.stream.log_repeats import folded
@@ -113,7 +113,7 @@ def route_lines(routes: Sequence[RouteTraffic], width: int) -> list[StyledLine]:
                 "route": TextSpan(clean(it.route)),
                 "req/s": TextSpan(f"{it.rate:.1f}"),
                 "errors": _error_span(it.errors),
-                "p95": TextSpan("–" if it.p95_ms is None else milliseconds(it.p95_ms)),
+                "p95": TextSpan("–" if it.p95_ms is None else format_milliseconds(it.p95_ms)),
             },
             columns,
             width,
@@ -145,7 +145,7 @@ def _link_line(kind: str, other: str, link: LinkRow, state: ScreenState, width: 
     else:
         latency = link.p95_ms or link.mean_ms
         figures = f"{link.rate:.1f}/s, {percent(link.errors)} errors"
-        figures += f", {milliseconds(latency)}" if latency else ""
+        figures += f", {format_milliseconds(latency)}" if latency else ""
     row = state.services.get(other)
     name = fit_to_width(clean(other), max(8, min(20, width - 32)))
     return StyledLine(
@@ -230,10 +230,6 @@ def _log_line(line: TailLine, zone: tzinfo | None) -> StyledLine:
     )
 
 
-def _line_count(count: int) -> str:
-    return f"{count:,} line{'' if count == 1 else 's'}"
-
-
 def log_lines(tail: LogTail, contains: str, width: int, zone: tzinfo | None) -> list[StyledLine]:
     """Return the log's lines with repeats folded, and a notice wherever lines were skipped."""
     lines = []
@@ -241,7 +237,7 @@ def log_lines(tail: LogTail, contains: str, width: int, zone: tzinfo | None) -> 
     for start, end in pairwise((*starts, len(tail.lines))):
         part = tail.lines[start:end]
         if part[0].skipped_before:
-            notice = f"── {_line_count(part[0].skipped_before)} skipped ──"
+            notice = f"── {pluralize(part[0].skipped_before, 'line')} skipped ──"
             lines.append(StyledLine("", (TextSpan(notice, TextRole.WARN),)))
         lines += (
             _log_line(part[place]._replace(entry=entry), zone)
@@ -266,5 +262,9 @@ def diagnostic_lines(answer: Diagnostics, width: int) -> list[StyledLine]:
 
 def log_title(shown: LogTail, newest: LogTail, *, is_paused: bool) -> str:
     """Return the log's title, with the number of lines that were skipped or wait behind a pause."""
-    title = f"log  ‖ paused, {_line_count(newest.total - shown.total)} new" if is_paused else "log"
-    return f"{title}  ({_line_count(shown.skipped)} skipped)" if shown.skipped else title
+    title = (
+        f"log  ‖ paused, {pluralize(newest.total - shown.total, 'line')} new"
+        if is_paused
+        else "log"
+    )
+    return f"{title}  ({pluralize(shown.skipped, 'line')} skipped)" if shown.skipped else title

@@ -26,6 +26,7 @@ from controlroom.shared.incidents import (
 )
 from controlroom.shared.store import LinkStatus, ScreenStore
 from controlroom.shared.user_health import user_facing_health
+from engine.core.quantities import pluralize
 from engine.stream.incident_status import fleet_notices
 from engine.stream.service_status import slo_health
 from engine.stream.state import Health, IncidentRow, ScreenState
@@ -82,7 +83,7 @@ def top_line(
     incidents = _incident_segments(state, selected or state.incident, with_headline)
     told = [*incidents, *_impact_segments(state, zone), *_swarm(state)]
     if state.warnings:
-        count = f"▲ {len(state.warnings)} warning{'s' if len(state.warnings) > 1 else ''}"
+        count = f"▲ {pluralize(len(state.warnings), 'warning')}"
         told.append(_Segment(3, TextSpan(count, TextRole.WARN)))
     if state.swarm is not None and state.swarm.frozen:
         told.append(_Segment(_ALWAYS, TextSpan("❄ frozen", TextRole.WARN), right=True))

@@ -219,8 +219,3 @@ def percent(share: float) -> str:
     if value in (0.0, 100.0) or 1 <= value < 99:
         return f"{value:.0f}%"
     return f"{value:.1f}%"
-
-
-def milliseconds(value: float) -> str:
-    """Format a time in milliseconds as ``4 ms`` or ``1.9 s``."""
-    return f"{value:.0f} ms" if value < 1000 else f"{value / 1000:.1f} s"

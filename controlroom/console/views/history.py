@@ -20,6 +20,7 @@ from controlroom.console.draw.text import StyledLine, TextRole, TextSpan, clean
 from controlroom.console.panel import Panel
 from controlroom.console.view import View, ViewContext
 from controlroom.console.views.parts import SearchPanel, is_replay
+from engine.core.quantities import pluralize
 from engine.stream.briefs import SEVERITY_NAMES
 from engine.stream.past_incidents import PastIncident, PastIncidentFilter, PastIncidents
 from engine.stream.queries import HistoryQuery, IncidentQuery, QueryFailed, StreamQuery
@@ -160,7 +161,7 @@ class HistoryView(View):
         if is_loaded and self._ledger.error:
             limit = f"no replays, and no incidents before this period: {self._ledger.error}"
             lines += paragraph(limit, width, TextRole.DIM)
-        count = f"{len(self._rows)} incident{'' if len(self._rows) == 1 else 's'}"
+        count = pluralize(len(self._rows), "incident")
         count = f"{len(found)} of {count}" if words else count
         self._list.set_title(self._progress or (count if is_loaded else "incidents"))
         self._list.show(lines, head if found else None)

@@ -9,6 +9,7 @@ from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.fleet import FORWARD, FleetLayout
 from controlroom.window.scene.label_layout import Label, LabelSide
 from controlroom.window.scene.palette import BAD, DIM, HEALTH, INK, LINE, Colour
+from engine.core.quantities import pluralize
 from engine.stream.state import Health, NodeRole, ScreenState
 
 
@@ -58,7 +59,7 @@ def host_labels(plan: FleetLayout, state: ScreenState, eye: SceneCamera) -> list
     for it in plan.hosts:
         look = host_look(state, it.name)
         agents = sum((row.place or NodeRole.ENGINE) == it.name for row in state.agents.values())
-        counted = f"{agents} agent{'s' * (agents > 1)}" if agents else ""
+        counted = pluralize(agents, "agent") if agents else ""
         is_near = float(np.dot(it.centre - middle, away)) < -0.5 * it.radius
         x, y, z = map(float, it.centre + it.radius * (-away if is_near else away))
         found.append(

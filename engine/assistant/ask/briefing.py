@@ -13,6 +13,7 @@ from engine.assistant.ask.evidence_ids import incident_id, service_state_id
 from engine.assistant.ask.masking import mask_release_name, mask_template
 from engine.assistant.ask.quoting import quote_runbooks
 from engine.checks.registry import CHECKS
+from engine.core.quantities import format_time_span
 from engine.core.types import (
     CloseIdleConnections,
     DrainReplica,
@@ -36,7 +37,7 @@ from engine.core.types import (
     StopQuery,
 )
 from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
-from engine.incidents.postmortem.wording import describe_failure, describe_status, format_elapsed
+from engine.incidents.postmortem.wording import describe_failure, describe_status
 from engine.llm.request import LlmRequest, LlmTask, PromptEvidence, ServiceFault
 from engine.stream.past_incidents import NOTHING_DONE, PastIncident
 
@@ -105,14 +106,14 @@ def _evidence_items(known: AnswerFacts, services: Collection[str]) -> Iterator[P
     told = known.told
     if told is not None:
         yield from _incident_evidence(told, known.now_ms, services)
-    ago = format_elapsed(known.now_ms - known.seen_ms)
+    ago = format_time_span(known.now_ms - known.seen_ms)
     for it in (*known.odd[:MAX_OUTLIERS], *known.asked):
         yield PromptEvidence(
             service_state_id(it.service, it.at_ms), f"observed {ago} ago: {it.text}"
         )
     then = known.incidents[1:MAX_INCIDENTS_IN_RANGE] if known.question.since_ms else ()
     for row in dict.fromkeys((*then, *known.before[:MAX_EARLIER_INCIDENTS])):
-        ago = format_elapsed(known.now_ms - row.opened_ms)
+        ago = format_time_span(known.now_ms - row.opened_ms)
         broke = "no cause was found"
         if row.service:
             broke = describe_failure(row.service, FaultKind(row.kind), row.told)
@@ -138,11 +139,11 @@ def _incident_evidence(
         return incident_id(number, entries.get(kind, 0))
 
     if told.ended_ms:
-        ago = format_elapsed(now_ms - told.ended_ms)
+        ago = format_time_span(now_ms - told.ended_ms)
         over = f"the incident ended {ago} ago; status: {describe_status(told.shown_status)}"
     else:
         over = (
-            f"the incident has been open for {format_elapsed(now_ms - told.began_ms)}; "
+            f"the incident has been open for {format_time_span(now_ms - told.began_ms)}; "
             f"status: {describe_status(told.shown_status)}"
         )
     yield PromptEvidence(number, f"{over}. {_describe_impact(told)}")
@@ -179,7 +180,7 @@ def _incident_evidence(
         ("from the first symptom to the end", times.total_ms),
     ):
         if ms is not None:
-            yield PromptEvidence(number, f"it took {format_elapsed(ms)} {what}")
+            yield PromptEvidence(number, f"it took {format_time_span(ms)} {what}")
 
 
 def _describe_certainty(told: Postmortem) -> str:
@@ -198,7 +199,7 @@ def _describe_impact(told: Postmortem) -> str:
         return "there is no data on user impact"
     if not felt.bad:
         return f"no user impact was measured: {felt.evidence}"
-    return f"{felt.subject} failed for users for {format_elapsed(felt.bad_ms)}"
+    return f"{felt.subject} failed for users for {format_time_span(felt.bad_ms)}"
 
 
 def _describe_suspect(it: PostmortemSuspect, services: Collection[str]) -> str:

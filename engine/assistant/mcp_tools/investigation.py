@@ -10,9 +10,10 @@ import msgspec
 from engine.assistant.mcp_tools import arguments as takes
 from engine.assistant.mcp_tools import state_text
 from engine.assistant.mcp_tools.moment import Moment
+from engine.core.quantities import format_time_span
 from engine.core.redaction import redact_example
 from engine.incidents.diagnostics.period import MAX_PERIOD_MS
-from engine.incidents.diagnostics.wording import clock_time, date_time, duration, joined
+from engine.incidents.diagnostics.wording import clock_time, date_time, joined
 from engine.stream import queries
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import Diagnostics, LogEntry, QueryFailed, ServiceDetails
@@ -294,7 +295,7 @@ async def _changes(context: ToolContext, given: takes.ChangesArguments) -> Diagn
     found, now_ms = (await moment.queries.changes(query)).changes, moment.state.at_ms
     lines = [state_text.change_line(it, now_ms) for it in found] or ["No change is recorded."]
     lines += [
-        f"For comparison, {it.key} opened {duration(now_ms - it.opened_ms)} ago."
+        f"For comparison, {it.key} opened {format_time_span(now_ms - it.opened_ms)} ago."
         for it in moment.open_rows
     ]
     unseen = "Changes of data, of the network and of external systems are not recorded."

@@ -4,16 +4,9 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from engine.assistant.mcp_tools.moment import Moment
+from engine.core.quantities import format_time_span
 from engine.core.types import ChangeKind
-from engine.incidents.diagnostics.wording import (
-    clock_time,
-    date_time,
-    duration,
-    joined,
-    number,
-    series,
-    when,
-)
+from engine.incidents.diagnostics.wording import clock_time, date_time, joined, number, series, when
 from engine.incidents.postmortem.wording import describe_status
 from engine.stream.briefs import IncidentBrief
 from engine.stream.changes import SHORT_ID_CHARS
@@ -193,7 +186,7 @@ def trend_lines(row: TrendRow) -> Iterator[str]:
     step_ms = row.step_ms * POINTS_PER_VALUE
     period = f"{clock_time(row.end_ms - len(starts) * step_ms)} to {clock_time(row.end_ms)}"
     source = "probes of" if row.is_probe else "requests to"
-    yield f"The {source} {row.service}, {period}, one value every {duration(step_ms)}; - is no data:"
+    yield f"The {source} {row.service}, {period}, one value every {format_time_span(step_ms)}; - is no data:"
     if not row.is_probe:
         yield f"  requests per minute: {means(row.requests_per_minute)}"
     yield f"  percent failed: {means(row.errors_permille, 0.1)}"
@@ -260,5 +253,5 @@ def similar_incidents(
     ranked = sorted(filter(shared, earlier), key=lambda it: (-len(shared(it)), -it.opened_ms))
     for it in ranked[:limit]:
         yield f"{it.key} at {date_time(it.opened_ms)} (same {', '.join(shared(it))}): {it.title}"
-        outcome = f"{describe_status(it.shown_status)} after {duration(it.ended_ms - it.opened_ms)}"
+        outcome = f"{describe_status(it.shown_status)} after {format_time_span(it.ended_ms - it.opened_ms)}"
         yield f"  cause {it.cause_status}; {outcome}; {it.done}"

@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from engine.core.quantities import format_age
+
 LOOKBACK_MS = 24 * 3_600_000
 MAX_CHANGES = 10
 MAX_NAMED_PACKAGES = 3
@@ -92,16 +94,9 @@ def describe_host_changes(found: RecentHostChanges, now_ms: int) -> list[str]:
     basis = f"in the last 24 hours (by the dates of: {', '.join(found.compared)})"
     if not found.changes:
         return [f"No change of this host was found {basis}."]
-    lines = [f"  {_age(now_ms - it.at_ms)}: {it.text}" for it in found.changes]
+    lines = [f"  {format_age(now_ms - it.at_ms)}: {it.text}" for it in found.changes]
     more = [f"  and {found.omitted} more"] if found.omitted else []
     return [f"Changes of this host {basis}:", *lines, *more]
-
-
-def _age(age_ms: int) -> str:
-    minutes = age_ms // 60_000
-    if minutes < 1:
-        return "just now"
-    return f"{minutes} min ago" if minutes < 120 else f"{minutes // 60} h ago"
 
 
 def _printable(text: str) -> str:

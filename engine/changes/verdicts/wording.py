@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 
 from engine.changes.verdicts.ids import RESTARTS_BEFORE_MS, Metric, Reason
-from engine.checks.wording import counted, duration, size
+from engine.core.quantities import format_duration, format_size, pluralize
 from engine.core.types import ChangeVerdict, Figure
 
 REASONS: Mapping[str, str] = {
@@ -67,7 +67,7 @@ def describe_figure(figure: Figure, routes: Mapping[str, str]) -> str:
     """Return one comparison as a sentence, such as "Requests: 400 before, 213 after."."""
     label, before, after = _columns(figure)
     if figure.metric == Metric.RESTARTS:
-        return f"{label}: {before} in the {duration(RESTARTS_BEFORE_MS)} before the change, {after} since."
+        return f"{label}: {before} in the {format_duration(RESTARTS_BEFORE_MS)} before the change, {after} since."
     if figure.about:
         label += f" of {routes.get(figure.about, 'one route')}"
     noun = {
@@ -77,7 +77,7 @@ def describe_figure(figure: Figure, routes: Mapping[str, str]) -> str:
         Metric.FAILED_CHECKS: "check",
     }
     unit = next((name for metric, name in noun.items() if metric == figure.metric), "")
-    basis = f" ({counted(figure.samples, unit)})" if unit and figure.samples else ""
+    basis = f" ({pluralize(figure.samples, unit)})" if unit and figure.samples else ""
     return f"{label}: {before} before, {after} after{basis}."
 
 
@@ -90,7 +90,7 @@ def _columns(figure: Figure) -> tuple[str, str, str]:
         Metric.LATENCY.value: ("Mean latency", _milliseconds),
         Metric.FAILED_CHECKS.value: ("Failed health checks and probes", _percent),
         Metric.RESTARTS.value: ("Restarts", _number),
-        Metric.DOWNTIME.value: ("Downtime", duration),
+        Metric.DOWNTIME.value: ("Downtime", format_duration),
         Metric.NEW_EXCEPTIONS.value: ("Log lines with new kinds of exception", _number),
         Metric.ERROR_LINES.value: ("Error lines in the log within a minute", _number),
         Metric.MEMORY.value: ("Memory", _kibibytes),
@@ -117,4 +117,4 @@ def _milliseconds(value: int) -> str:
 
 
 def _kibibytes(value: int) -> str:
-    return size(max(0, value) << 10)
+    return format_size(max(0, value) << 10)

@@ -18,7 +18,8 @@ from engine.checks.datastores.sessions import Session, manual_fix
 from engine.checks.datastores.store import SQL_PERMISSION, Store
 from engine.checks.host.forecast import CONDITION, HORIZONS, Forecast, Forecaster
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK
+from engine.core.quantities import pluralize
 from engine.core.types import FaultKind
 
 HIGH_SHARE = 0.9
@@ -192,7 +193,7 @@ def own_limit_findings(
                     # A pool may be sized to use exactly the limit.
                     FindingSeverity.WARNING,
                     f"The {about.kind} {about.name} of {store.service} has "
-                    f"{counted(len(own), 'connection')} and a limit of {limit}, so further ones "
+                    f"{pluralize(len(own), 'connection')} and a limit of {limit}, so further ones "
                     "are refused.",
                     about=about,
                     command=store.show(StoreView.CLIENTS),
@@ -245,7 +246,7 @@ def _finding(
         session=target,
         affected=(name for it in sessions for name in (it.service, it.pooler)),
         details=(
-            f"{name}: {counted(len(own), 'connection')}, {sum(not it.is_active for it in own)} idle"
+            f"{name}: {pluralize(len(own), 'connection')}, {sum(not it.is_active for it in own)} idle"
             for name, own in ranked
         ),
     )

@@ -8,7 +8,7 @@ from enum import IntEnum
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.sql_text import summarise, verb_of
 from engine.checks.model import SessionTarget
-from engine.checks.wording import counted, duration
+from engine.core.quantities import format_duration, pluralize
 
 MIGRATION_GRACE_MS = 60_000
 """A migration that is making progress is left alone for this long."""
@@ -98,7 +98,7 @@ def blocker_target(root: Session, right: SignalRight, store_type: str = "") -> S
     facts = [
         f"user {root.user}",
         f"client {root.client}",
-        f"{'transaction open' if root.transaction_ms else 'in this state'} for {duration(age_ms)}",
+        f"{'transaction open' if root.transaction_ms else 'in this state'} for {format_duration(age_ms)}",
         f"{'running' if root.is_active else 'idle after'} {summarise(root.statement) or 'a statement'}",
     ]
     return SessionTarget(
@@ -121,11 +121,13 @@ def client_target(
         (it for it in own if _is_plain_query(it) and it.state_ms >= MIN_RUNNING_MS),
         key=lambda it: it.id,
     )
-    facts = [f"user {own[0].user}", counted(len(own), "connection")]
+    facts = [f"user {own[0].user}", pluralize(len(own), "connection")]
     if idle:
-        facts.append(f"{len(idle)} idle for up to {duration(max(it.state_ms for it in idle))}")
+        facts.append(
+            f"{len(idle)} idle for up to {format_duration(max(it.state_ms for it in idle))}"
+        )
     if queries:
-        running = f"{summarise(queries[0].statement)} for {duration(queries[0].state_ms)}"
+        running = f"{summarise(queries[0].statement)} for {format_duration(queries[0].state_ms)}"
         facts.append(f"{len(queries)} running read-only queries such as {running}")
     return SessionTarget(
         description=f"Client {own[0].client}: {', '.join(facts)}.",
@@ -146,10 +148,10 @@ def stalled_target(own: Sequence[Session], right: SignalRight, store_type: str) 
         (it for it in own if not (it.protection or has_writes(it))), key=lambda it: it.id
     )
     due = [it for it in harmless if it.state_ms >= MIN_RUNNING_MS]
-    idle = f"idle for up to {duration(max(it.state_ms for it in own))}"
+    idle = f"idle for up to {format_duration(max(it.state_ms for it in own))}"
     return SessionTarget(
         description=f"Client {own[0].client}: user {own[0].user}, "
-        f"{counted(len(own), 'transaction')} {idle}, {len(harmless)} of them read-only.",
+        f"{pluralize(len(own), 'transaction')} {idle}, {len(harmless)} of them read-only.",
         is_protected=all(it.protection for it in own),
         is_permitted=all(map(right.covers, own)),
         is_early=2 * len(due) < len(harmless),

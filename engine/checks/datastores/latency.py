@@ -8,7 +8,8 @@ import msgspec
 
 from engine.checks.datastores.store import Store
 from engine.checks.model import Check, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.wording import duration, listed
+from engine.checks.wording import listed
+from engine.core.quantities import format_duration
 from engine.core.types import FaultKind
 
 MAX_SAMPLES = 120
@@ -119,7 +120,9 @@ def response_findings(
         severity, usual = FindingSeverity.WARNING, ""
     if severity is None:
         return []
-    summary = f"{store.service} takes {duration(history.recent_ms)} for a trivial query{usual}."
+    summary = (
+        f"{store.service} takes {format_duration(history.recent_ms)} for a trivial query{usual}."
+    )
     return [
         store.finding(
             RESPONSE_TIME, severity, summary, command="vmstat 1 5", value=history.recent_ms
@@ -149,7 +152,7 @@ def network_findings(
             NETWORK_DELAY,
             severity,
             f"A network round trip between {store.service} and {listed(callers) or 'its callers'} "
-            f"takes {duration(history.recent_ms)}, instead of the usual {history.usual_ms:.1f} ms.",
+            f"takes {format_duration(history.recent_ms)}, instead of the usual {history.usual_ms:.1f} ms.",
             command=f"sudo nsenter -t {pid:d} -n sh -c 'ss -ti; tc -s qdisc'",
             value=history.recent_ms,
             affected=callers,

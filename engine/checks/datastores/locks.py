@@ -11,7 +11,8 @@ from engine.checks.datastores.sessions import LockKind, Session, manual_fix, ses
 from engine.checks.datastores.sql_text import summarise
 from engine.checks.datastores.store import SQL_PERMISSION, Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, listed
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, listed
+from engine.core.quantities import pluralize
 from engine.core.types import FaultKind
 
 NOTABLE_MS = 1_000
@@ -135,7 +136,7 @@ class LockHistory:
         root = None if root_id is None else by_id.get(root_id)
         work = [it for it in waiters if not it.is_maintenance]
         victims = work or waiters
-        queries = counted(len(victims), "query", "queries")
+        queries = pluralize(len(victims), "query", "queries")
         blocks = f"blocks {queries} of {listed(it.program for it in victims)}"
         if work and (ahead := _queue_head(waiters)):
             blocks += f", queued behind session {ahead.describe()}"

@@ -15,7 +15,8 @@ from engine.checks.datastores.fix_targets import SignalRight, stalled_target
 from engine.checks.datastores.sessions import Session, manual_fix
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK
+from engine.core.quantities import format_duration, pluralize
 
 NOTABLE_WAIT_MS = 1_000
 WAIT_MS = 5_000
@@ -66,7 +67,9 @@ class Pool(msgspec.Struct, frozen=True, kw_only=True):
 
     def describe(self) -> str:
         """Return the sentence that states the exhaustion."""
-        waits = f"{counted(self.waiting, 'client')} waiting for up to {duration(self.wait_ms)}"
+        waits = (
+            f"{pluralize(self.waiting, 'client')} waiting for up to {format_duration(self.wait_ms)}"
+        )
         return (
             f"The pool {self.name} of {self.pooler} is exhausted, with "
             f"{waits if self.waiting else 'clients waiting a moment ago'}."
@@ -130,8 +133,8 @@ def pool_findings(
             clients[it.name].append(it)
         ranked = sorted(clients.values(), key=len, reverse=True)
         lines = [
-            f"The client {own[0].name} holds {len(own)} of {counted(len(pool.holders), 'connection')}"
-            f", with no new request for {duration(min(it.request_ms for it in own))}."
+            f"The client {own[0].name} holds {len(own)} of {pluralize(len(pool.holders), 'connection')}"
+            f", with no new request for {format_duration(min(it.request_ms for it in own))}."
             for own in ranked
         ]
         findings.append(
@@ -191,9 +194,9 @@ def stalled_holder_findings(
             continue
         target, name = stalled_target(own, right, store.type.value), own[0].client
         summary = (
-            f"Client {name} holds {len(own)} of {counted(len(pool.holders), 'connection')} of the exhausted "
+            f"Client {name} holds {len(own)} of {pluralize(len(pool.holders), 'connection')} of the exhausted "
             f"pool {pool.name} of {pool.pooler}, idle in transaction for "
-            f"{duration(min(it.state_ms for it in own))}; clients waiting: {pool.waiting}."
+            f"{format_duration(min(it.state_ms for it in own))}; clients waiting: {pool.waiting}."
         )
         if not target.is_permitted and not any(it.protection for it in own):
             summary += manual_fix(store, own[:MAX_SUGGESTED])

@@ -31,7 +31,8 @@ from engine.checks.datastores.queues import (
 )
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, listed
+from engine.core.quantities import format_duration, pluralize
 from engine.topology.health import Availability, WorkHealth, WorkKind
 
 BLOCKED_MS = 180_000
@@ -118,7 +119,7 @@ def _health(
         )
     elif (held_ms := now_ms - max(progress.released_ms, progress.succeeded_ms)) >= HUNG_MS:
         state = Availability.UNKNOWN
-        detail += f"; no job was seen to finish for {duration(held_ms)}"
+        detail += f"; no job was seen to finish for {format_duration(held_ms)}"
     # Sidekiq reports its jobs only with a heartbeat, so it may have taken one since.
     is_stale = (
         queue.system == SIDEKIQ
@@ -184,7 +185,7 @@ def _job_cause(progress: QueueProgress, jobs: str, now_ms: int, *, once: bool) -
         check = BLOCKED_CONSUMER if blocked.address or blocked.waits_for_store else STUCK_CONSUMER
         return StallCause(check, f"The worker runs {jobs} and {blocked.wait}.", limit)
     if queue.unacknowledged and any(it.is_polling for it in queue.workers):
-        held = counted(queue.unacknowledged, "unacknowledged message")
+        held = pluralize(queue.unacknowledged, "unacknowledged message")
         return StallCause(STUCK_CONSUMER, f"The worker seems idle, but holds {held}.", limit)
     return StallCause(BUSY_CONSUMER, f"The worker is busy with {jobs}.", limit)
 
@@ -227,8 +228,8 @@ def _stall(
     is_running = worker and not queue.is_abandoned
     summary = (
         f"{f'The service {worker} has taken no job' if is_running else 'No job has been taken'} "
-        f"from the {_subject(store, queue)} for {'at least ' * once}{duration(now_ms - progress.moved_ms)}, "
-        f"and {counted(queue.length, 'job is', 'jobs are')} waiting. {sentence}"
+        f"from the {_subject(store, queue)} for {'at least ' * once}{format_duration(now_ms - progress.moved_ms)}, "
+        f"and {pluralize(queue.length, 'job is', 'jobs are')} waiting. {sentence}"
     ).rstrip()
     if any(consumers) and not worker:
         summary += f" It was consumed by {listed(consumers)}."
@@ -278,11 +279,13 @@ def _backlog(
 ) -> CheckFinding:
     since_ms, length = growing_since or (now_ms, queue.length)
     is_lasting = now_ms - since_ms >= BACKLOG_MS and queue.length > length
-    growth = f", up from {length:,} within {duration(now_ms - since_ms)}" if is_lasting else ""
+    growth = (
+        f", up from {length:,} within {format_duration(now_ms - since_ms)}" if is_lasting else ""
+    )
     return store.finding(
         BACKLOG,
         FindingSeverity.WARNING if is_lasting else FindingSeverity.INFO,
-        f"The {_subject(store, queue)} has {counted(queue.length, 'job')}{growth}.",
+        f"The {_subject(store, queue)} has {pluralize(queue.length, 'job')}{growth}.",
         about=CheckedObject("queue", queue.name),
         command=queue.command,
         value=queue.length,

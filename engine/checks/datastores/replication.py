@@ -12,8 +12,9 @@ from engine.checks.datastores.advice import (
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.store import Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK
 from engine.core.integrations import ExtensionPoint
+from engine.core.quantities import format_duration, pluralize
 from engine.core.types import FaultKind
 
 SETTLE_MS = 60_000
@@ -82,7 +83,7 @@ def replication_findings(store: Store, state: ReplicationState) -> list[CheckFin
             FindingSeverity.WARNING,
             f"Replication to {it.replica} has stopped: {it.stopped}."
             if it.stopped
-            else f"The replica {it.replica} is {duration(it.lag_ms)} behind its primary.",
+            else f"The replica {it.replica} is {format_duration(it.lag_ms)} behind its primary.",
             about=CheckedObject("replica", it.replica),
             command=store.show(
                 StoreView.UPSTREAM if it.replica == store.service else StoreView.REPLICAS
@@ -110,8 +111,8 @@ def stalled_commit_findings(store: Store, sessions: Sequence[Session]) -> list[C
         store.finding(
             REPLICATION,
             FindingSeverity.CRITICAL,
-            f"{store.service} has held {counted(len(waiting), 'commit')} for up to "
-            f"{duration(longest_ms)}, because no synchronous replica confirms writes.",
+            f"{store.service} has held {pluralize(len(waiting), 'commit')} for up to "
+            f"{format_duration(longest_ms)}, because no synchronous replica confirms writes.",
             command=store.show(StoreView.REPLICAS),
             value=longest_ms,
             limit=COMMIT_WAIT_MS,

@@ -10,7 +10,8 @@ import msgspec
 from engine.checks.datastores.sql_text import summarise, verb_of
 from engine.checks.datastores.store import SQL_PERMISSION, Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, listed
+from engine.core.quantities import format_duration, pluralize
 from engine.core.types import FaultKind
 
 MAX_SESSIONS = 2_000
@@ -182,12 +183,12 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     def describe(self) -> str:
         """Return a text such as ``4711 (psql, ALTER TABLE issues, idle in transaction for 48 s)``."""
         if self.waits_for:
-            state = f"waiting for {duration(self.waiting_ms)}"
+            state = f"waiting for {format_duration(self.waiting_ms)}"
         elif self.is_active:
-            state = f"running for {duration(self.state_ms)}"
+            state = f"running for {format_duration(self.state_ms)}"
         else:
             idle = "idle in transaction" if self.transaction_ms else "idle"
-            state = f"{idle} for {duration(self.state_ms)}"
+            state = f"{idle} for {format_duration(self.state_ms)}"
         client = self.client
         if self.service and self.application not in ("", client):
             client = f"{self.application} of {client}"
@@ -217,7 +218,7 @@ def long_transaction_findings(store: Store, sessions: Sequence[Session]) -> list
         store.finding(
             LONG_TRANSACTION,
             FindingSeverity.WARNING if _is_forgotten(it) else FindingSeverity.INFO,
-            f"Session {it.describe()} has had a transaction open for {duration(it.transaction_ms)}.",
+            f"Session {it.describe()} has had a transaction open for {format_duration(it.transaction_ms)}.",
             about=it.object,
             command=session_command(store, it),
             value=it.transaction_ms,
@@ -257,9 +258,9 @@ def slow_query_findings(
             store.finding(
                 SLOW_QUERIES,
                 FindingSeverity.WARNING if is_piled_up and is_troubled else FindingSeverity.INFO,
-                f"{store.service} has been running {counted(len(group), 'query', 'queries')} of "
+                f"{store.service} has been running {pluralize(len(group), 'query', 'queries')} of "
                 f"{listed(it.program for it in group)} ({summarise(statement)}) for up to "
-                f"{duration(slowest.state_ms)}.",
+                f"{format_duration(slowest.state_ms)}.",
                 about=CheckedObject("query", statement[:120]),
                 command=session_command(store, slowest),
                 value=slowest.state_ms,

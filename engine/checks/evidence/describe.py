@@ -17,7 +17,7 @@ from engine.checks.evidence.model import (
 )
 from engine.checks.evidence.stacks import JCMD, SLOW_LOG, application_frame
 from engine.checks.host.processes import top_cpu, top_io, top_memory
-from engine.checks.wording import counted
+from engine.core.quantities import pluralize
 
 MAX_SUMMARY_LINES = 6
 MAX_TOP = 5
@@ -67,7 +67,7 @@ def _line(text: str) -> str:
 def _service_summary(service: ServiceEvidence) -> Iterator[str]:
     workers = [it for it in service.processes if it.is_worker]
     if stopped := sum(it.state == "stopped" for it in service.processes):
-        total = counted(len(service.processes), "process", "processes")
+        total = pluralize(len(service.processes), "process", "processes")
         yield f"{stopped} of {total} of {service.service} {_verb(stopped, 'is', 'are')} stopped."
     for group in service.stacks[:1]:
         if (at := application_frame(group)) is not None:
@@ -84,20 +84,22 @@ def _waiting_sentence(service: ServiceEvidence, min_workers: int) -> Iterator[st
     waiting = Counter(peer for it in workers for peer in dict.fromkeys(it.waits_for))
     for peer, count in waiting.most_common(1):
         if count >= min_workers:
-            share = f"{count} of {counted(len(workers), 'worker')} of {service.service}"
+            share = f"{count} of {pluralize(len(workers), 'worker')} of {service.service}"
             yield f"{share} {_verb(count, 'waits', 'wait')} for {_peer(peer)}."
 
 
 def _stack_sentence(service: str, workers: set[int], group: StackGroup, at: int) -> str:
     count, own = group.threads, group.frames[at]
     if group.tool == SLOW_LOG:
-        who = f"{counted(count, 'worker')} of {service} recently {_verb(count, 'was', 'were')} slow"
+        who = (
+            f"{pluralize(count, 'worker')} of {service} recently {_verb(count, 'was', 'were')} slow"
+        )
         # A line of the slow log names a function and the place from which it was called.
         return f"{who} in {own.function}, called from {_place(own)}."
     if group.tool != JCMD and count == len(group.pids) and workers.issuperset(group.pids):
-        who = f"{count} of {counted(len(workers), 'worker')}"
+        who = f"{count} of {pluralize(len(workers), 'worker')}"
     else:
-        who = counted(count, "thread")
+        who = pluralize(count, "thread")
     who = f"{who} of {service} {_verb(count, 'is', 'are')}"
     if not at:
         return f"{who} in {own.function} at {_place(own)}."
@@ -120,8 +122,8 @@ def _peer(peer: Peer) -> str:
 
 def _process(process: ProcessState) -> str:
     state = f"{process.state} in {process.waits_in}" if process.waits_in else process.state
-    parts = [state, counted(process.threads, "thread")]
-    parts += [counted(process.clients, "client")] if process.clients else []
+    parts = [state, pluralize(process.threads, "thread")]
+    parts += [pluralize(process.clients, "client")] if process.clients else []
     parts += [f"waits for {_peer(it)}" for it in dict.fromkeys(process.waits_for)]
     others = [_peer(it) for it in process.connected_to if it not in process.waits_for]
     parts += [f"connected to {', '.join(others)}"] if others else []
@@ -165,7 +167,7 @@ def _everything(snapshot: EvidenceSnapshot) -> Iterator[str]:
             yield from (f"    {it}" for it in _descriptors(process))
         for group in service.stacks:
             pids = ", ".join(map(str, group.pids))
-            yield f"  Stack of {counted(group.threads, 'thread')} (pid {pids}; {group.tool}):"
+            yield f"  Stack of {pluralize(group.threads, 'thread')} (pid {pids}; {group.tool}):"
             yield from (f"    {it.function} ({_place(it)})" for it in group.frames)
         yield from (f"  {it}" for it in service.gaps)
     yield from snapshot.gaps

@@ -14,7 +14,7 @@ import msgspec
 
 from engine.checks.fix_readings import Cleanup
 from engine.checks.host.disks import FULL_BYTES, FULL_SHARE, PLENTY_BYTES, Filesystem
-from engine.checks.wording import counted, size
+from engine.core.quantities import format_size, pluralize
 
 MAX_FILES = 2_000
 """Maximum number of files that one action deletes."""
@@ -127,8 +127,8 @@ class Listing(msgspec.Struct, frozen=True, kw_only=True):
             )
             groups.setdefault(next(above, posixpath.dirname(file.path)), []).append(file)
         return [
-            f"{counted(len(files), 'file')} in {_printable(name)} "
-            f"({size(sum(it.size_bytes for it in files))}, {_date(files[0])} to {_date(files[-1])})"
+            f"{pluralize(len(files), 'file')} in {_printable(name)} "
+            f"({format_size(sum(it.size_bytes for it in files))}, {_date(files[0])} to {_date(files[-1])})"
             for name, files in groups.items()
         ]
 
@@ -264,7 +264,7 @@ def _oldest(files: Sequence[ListedFile], needed_bytes: int) -> list[ListedFile]:
 
 def _line(file: ListedFile) -> str:
     date = f", {_date(file)}" if file.modified_ns else ""
-    return f"{_printable(file.path)} ({size(file.size_bytes)}{date})"
+    return f"{_printable(file.path)} ({format_size(file.size_bytes)}{date})"
 
 
 def _date(file: ListedFile) -> str:

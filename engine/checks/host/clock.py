@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import msgspec
 
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import duration
+from engine.core.quantities import format_duration
 
 MIN_STEP_MS = 30_000
 STEP_MEMORY_MS = 600_000
@@ -53,7 +53,7 @@ class ClockEvaluator:
         if self._step is not None and reading.uptime_ms - self._step[0] < STEP_MEMORY_MS:
             step_ms = self._step[1]
             direction = "forward" if step_ms > 0 else "back"
-            summary = f"The host's clock was set {direction} by {duration(abs(step_ms))}."
+            summary = f"The host's clock was set {direction} by {format_duration(abs(step_ms))}."
             yield _finding(FindingSeverity.WARNING, summary, abs(step_ms))
         elif not reading.is_synchronised:
             is_news = (once and reading.has_time_service) or self._was_synchronised

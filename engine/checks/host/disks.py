@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from engine.checks.container_commands import exec_prefix
 from engine.checks.host.forecast import CONDITION, Forecaster, Plateau
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.wording import counted, size
+from engine.core.quantities import format_size, pluralize
 from engine.core.types import FaultKind
 
 FULL_BYTES = 100 << 20
@@ -247,7 +247,11 @@ class DiskEvaluator:
         if at_most and key in self._forecast_full:
             # Steady growth proves that there is a writer, even if none of its files is seen open.
             at_most = FindingSeverity.CRITICAL
-        left = f"{size(free)} of {size(total)}" if is_space else f"{free:,} of {total:,} inodes"
+        left = (
+            f"{format_size(free)} of {format_size(total)}"
+            if is_space
+            else f"{free:,} of {total:,} inodes"
+        )
         options = ("-xh",) if is_space else ("-x", "--inodes")
         command = disk.command("du", *options, "-d", "2", disk.mount.path) + " | sort -rh | head"
         # Usage that hovers at the threshold must not open one incident after another.
@@ -351,7 +355,7 @@ def _growing(new: NewFiles) -> str:
 
 
 def _directory(new: NewFiles) -> str:
-    written = f"{counted(new.count, 'file')} with {size(new.size_bytes)}"
+    written = f"{pluralize(new.count, 'file')} with {format_size(new.size_bytes)}"
     return f"{new.directory} ({written} written within an hour)"
 
 
@@ -360,8 +364,8 @@ def _urgency(finding: CheckFinding) -> tuple[bool, FindingSeverity]:
 
 
 def _file(file: FileUsage) -> str:
-    notes = [size(file.size_bytes)]
-    notes += [f"grows by {size(file.growth_bytes_per_s)}/s"] * (file.growth_bytes_per_s > 0)
+    notes = [format_size(file.size_bytes)]
+    notes += [f"grows by {format_size(file.growth_bytes_per_s)}/s"] * (file.growth_bytes_per_s > 0)
     notes += [f"deleted, but still open in {file.held_by}"] * bool(file.held_by)
     return f"{file.path} ({', '.join(notes)})"
 

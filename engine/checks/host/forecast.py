@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from engine.checks.host.trend import Trend
 from engine.checks.model import FindingSeverity
-from engine.checks.wording import duration
+from engine.core.quantities import format_duration
 
 MINUTE_MS, HOUR_MS, DAY_MS = 60_000, 3_600_000, 86_400_000
 URGENT_SHARE = 0.75
@@ -68,7 +68,7 @@ class Forecast(NamedTuple):
     @property
     def when(self) -> str:
         """The time left, such as ``in about 4 min``."""
-        return f"in about {duration(self.left_ms)}"
+        return f"in about {format_duration(self.left_ms)}"
 
 
 class Plateau(NamedTuple):

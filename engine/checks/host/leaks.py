@@ -8,8 +8,8 @@ import msgspec
 from engine.checks.host import forecast
 from engine.checks.host.forecast import Forecast, Forecaster
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole
-from engine.checks.wording import size
 from engine.core.integrations import ExtensionPoint
+from engine.core.quantities import format_size
 from engine.core.types import FaultKind
 
 MIN_SHARE = 0.1
@@ -75,7 +75,7 @@ class LeakTracker:
 
 def _finding(usage: LimitUsage, ahead: Forecast) -> CheckFinding:
     is_memory, limit = usage.resource == "memory", usage.limit - usage.others
-    amounts = " of ".join(size(it) if is_memory else f"{it:,}" for it in (usage.used, limit))
+    amounts = " of ".join(format_size(it) if is_memory else f"{it:,}" for it in (usage.used, limit))
     what = "memory" if is_memory else "open files"
     where = f"{amounts} ({usage.limit_name}, pid {usage.pid})"
     return CheckFinding(

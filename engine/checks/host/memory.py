@@ -8,7 +8,7 @@ import msgspec
 from engine.checks.host.load import Pressure
 from engine.checks.host.processes import ProgramUsage, top_memory
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import counted, size
+from engine.core.quantities import format_size, pluralize
 from engine.core.types import FaultKind
 
 LOW_SHARE = 0.05
@@ -77,8 +77,8 @@ class ServiceMemory(msgspec.Struct, frozen=True, kw_only=True):
         group = f" is in {self.limited_cgroup}, which" if self.limited_cgroup else ""
         effect = " (memory.high), above which the kernel slows it down" * self.is_throttling
         return (
-            f"{self.service}{group} uses {size(self.used_bytes)} of its memory limit of "
-            f"{size(self.limit_bytes)}{effect}."
+            f"{self.service}{group} uses {format_size(self.used_bytes)} of its memory limit of "
+            f"{format_size(self.limit_bytes)}{effect}."
         )
 
 
@@ -119,8 +119,8 @@ def memory_findings(reading: MemoryReading) -> Iterator[CheckFinding]:
             check=HOST.id,
             severity=FindingSeverity.CRITICAL if is_thrashing else FindingSeverity.WARNING,
             object=CheckedObject("host", "memory"),
-            summary=f"The host has only {size(reading.available_bytes)} of "
-            f"{size(reading.total_bytes)} memory available. {top_memory(reading.programs)}",
+            summary=f"The host has only {format_size(reading.available_bytes)} of "
+            f"{format_size(reading.total_bytes)} memory available. {top_memory(reading.programs)}",
             next_command="ps -eo pid,rss,comm --sort=-rss | head",
             value=reading.total_bytes - reading.available_bytes,
             limit=reading.total_bytes,
@@ -163,7 +163,7 @@ class OomKillTracker:
         for service in dict.fromkeys(name for _, name in recent):
             times = [at_ms for at_ms, name in recent if name == service]
             repeats = len(times) >= REPEATED_KILLS and now_ms - times[-1] < RECENT_KILL_MS
-            killed = counted(len(times), "process", "processes")
+            killed = pluralize(len(times), "process", "processes")
             owner = f"of {service}" if service else "on this host"
             yield CheckFinding(
                 check=OOM_KILL.id,

@@ -10,7 +10,7 @@ import msgspec
 from engine.checks.host.forecast import HOUR_MS, MINUTE_MS
 from engine.checks.host.leaks import LimitUsage
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.wording import size
+from engine.core.quantities import format_size
 from engine.core.types import FaultKind
 
 STEPS = 20
@@ -134,7 +134,9 @@ def _key(usage: LimitUsage) -> _Key:
 
 def _finding(usage: LimitUsage) -> CheckFinding:
     is_memory = usage.resource == "memory"
-    amounts = " of ".join(size(it) if is_memory else f"{it:,}" for it in (usage.used, usage.limit))
+    amounts = " of ".join(
+        format_size(it) if is_memory else f"{it:,}" for it in (usage.used, usage.limit)
+    )
     what = "open files" if usage.resource == "files" else usage.resource
     event = "they were freed" if usage.resource == "connections" else "its restart"
     return CheckFinding(

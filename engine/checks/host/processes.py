@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 import msgspec
 
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.wording import counted, size
+from engine.core.quantities import format_size, pluralize
 
 MAX_LISTED = 3
 
@@ -40,7 +40,7 @@ class ProgramUsage(msgspec.Struct, frozen=True, kw_only=True):
         """The program's display name, such as ``puma of web (3 processes)``."""
         owner = f" of {self.service}" if self.service and self.service != self.name else ""
         which = (
-            f"pid {self.pid}" if self.count == 1 else counted(self.count, "process", "processes")
+            f"pid {self.pid}" if self.count == 1 else pluralize(self.count, "process", "processes")
         )
         return f"{self.name}{owner} ({which})"
 
@@ -72,13 +72,19 @@ def top_cpu(programs: Iterable[ProgramUsage], limit: int = 1) -> str:
 
 def top_memory(programs: Iterable[ProgramUsage], limit: int = 1) -> str:
     """Describe the programs that use the most memory."""
-    return _top("memory", programs, lambda it: it.memory_bytes, lambda it: size(int(it)), limit)
+    return _top(
+        "memory", programs, lambda it: it.memory_bytes, lambda it: format_size(int(it)), limit
+    )
 
 
 def top_io(programs: Iterable[ProgramUsage], limit: int = 1) -> str:
     """Describe the programs that read and write the most, or return "" if none does."""
     return _top(
-        "disk I/O", programs, lambda it: it.io_bytes_per_s, lambda it: f"{size(int(it))}/s", limit
+        "disk I/O",
+        programs,
+        lambda it: it.io_bytes_per_s,
+        lambda it: f"{format_size(int(it))}/s",
+        limit,
     )
 
 

@@ -8,7 +8,7 @@ import msgspec
 
 from engine.checks.fix_readings import CertificateFix
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
-from engine.checks.wording import duration
+from engine.core.quantities import format_duration
 from engine.core.types import FaultKind
 
 DAY_MS = 86_400_000
@@ -220,7 +220,11 @@ def _finding(served: ServedChain, certificate: Certificate, now_ms: int) -> Chec
     if certificate != leaf:
         subject = f"The CA certificate {certificate.name} in the chain of {leaf.name}"
     date = f"{datetime.fromtimestamp(max(0, certificate.not_after_ms) // 1_000, UTC):%Y-%m-%d %H:%M} UTC"
-    when = f"expired {duration(-left_ms)} ago" if left_ms < 0 else f"expires in {duration(left_ms)}"
+    when = (
+        f"expired {format_duration(-left_ms)} ago"
+        if left_ms < 0
+        else f"expires in {format_duration(left_ms)}"
+    )
     show = "-showcerts </dev/null"
     if certificate == leaf:
         show = "</dev/null | openssl x509 -noout -subject -dates"

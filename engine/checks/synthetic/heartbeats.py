@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.synthetic.settings import HeartbeatConfig
-from engine.checks.wording import duration
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_duration
 from engine.core.types import FaultKind
 
 MISSED = Check(
@@ -84,11 +84,15 @@ def ping_finding(job: HeartbeatConfig, state: JobState, now_ms: int) -> CheckFin
     """Return the finding for a job that sends pings, or None if the job is healthy."""
     severity = _lateness(job, now_ms - state.counted_from_ms)
     age_ms = now_ms - state.succeeded_ms if state.succeeded_ms else 0
-    last = f"last succeeded {duration(age_ms)} ago" if state.succeeded_ms else "has never succeeded"
+    last = (
+        f"last succeeded {format_duration(age_ms)} ago"
+        if state.succeeded_ms
+        else "has never succeeded"
+    )
     if state.failure:
         what = f"{state.failure}. It {last}"
     elif state.started_ms and now_ms - state.started_ms > job.grace_ms:
-        what = f"started {duration(now_ms - state.started_ms)} ago and has not finished. It {last}"
+        what = f"started {format_duration(now_ms - state.started_ms)} ago and has not finished. It {last}"
     elif not state.succeeded_ms:
         summary = f"The job {job.name} has never reported a success to its heartbeat URL."
         return _finding(
@@ -114,7 +118,7 @@ def file_finding(
         return _finding(job, FindingSeverity.WARNING, summary, 0, command)
     age_ms = now_ms - newest[0]
     summary = (
-        f"The job {job.name} is late. Its newest file, {newest[1]}, is {duration(age_ms)} old, "
+        f"The job {job.name} is late. Its newest file, {newest[1]}, is {format_duration(age_ms)} old, "
         f"and it should run every {job.period}."
     )
     severity = _lateness(job, age_ms)

@@ -10,8 +10,8 @@ import msgspec
 from engine.checks.synthetic.expectation import BodyExpectation
 from engine.checks.synthetic.placeholders import names_in
 from engine.core.codec import Malformed
-from engine.core.durations import parse_duration_s
 from engine.core.net.host_names import is_address
+from engine.core.quantities import parse_duration_s
 
 MAX_ENTRIES = 32
 """Maximum number of flows, of heartbeats and of configured certificates."""

@@ -16,15 +16,11 @@ from engine.config.discovery.http_evidence import may_request
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.site_requests import fetch_or_raise, is_catch_all
 from engine.core.codec import Malformed
+from engine.core.quantities import pluralize
 from engine.host import clock as host_clock
 from engine.host.effects import RequestTest
 from engine.host.local import HOST
-from engine.platforms.discovered import (
-    DiscoveredService,
-    DiscoveryResult,
-    kind_of,
-    pluralize,
-)
+from engine.platforms.discovered import DiscoveredService, DiscoveryResult, kind_of
 from engine.platforms.discovery_options import PrometheusAccess
 from engine.platforms.health_checks import COMMON_HEALTH_PATHS, PageResponse
 from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session

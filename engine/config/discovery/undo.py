@@ -10,10 +10,11 @@ from engine.changes.read.host.observer import HostObserver
 from engine.checks.collector import CheckContext, ServiceTarget
 from engine.config.discovery.capabilities import binding_of
 from engine.config.host_services import host_service
+from engine.core.quantities import pluralize
 from engine.core.types import ChangeKind
 from engine.host import clock
 from engine.host.files import is_directory
-from engine.platforms.discovered import DiscoveredService, one_line, pluralize
+from engine.platforms.discovered import DiscoveredService, one_line
 from engine.platforms.registry import binding_type
 
 _FILE_KINDS = {

@@ -6,14 +6,10 @@ import webencodings
 
 from engine.core.codec import Malformed
 from engine.core.io.shared_files import open_file
+from engine.core.quantities import format_size
 
 STATE_BYTES = 16 << 20
 """Size limit for the state files that our processes share. The largest of them fits."""
-
-
-def format_size(size: int) -> str:
-    """Format a size in bytes as MiB or KiB."""
-    return f"{size >> 20} MiB" if size >= 1 << 20 else f"{size >> 10} KiB"
 
 
 def read_bounded_bytes(path: Path, most: int, remedy: str) -> bytes:

@@ -10,7 +10,8 @@ from engine.checks.evidence.stacks import SLOW_LOG
 from engine.checks.model import CheckFinding, CheckReport
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.lifecycle import STARTING_STATES
-from engine.incidents.diagnostics.wording import duration, joined, number, when
+from engine.core.quantities import format_time_span
+from engine.incidents.diagnostics.wording import joined, number, when
 from engine.stream.queries import Diagnostics, SnapshotQuery
 from engine.telemetry.check_results import REPORT_STALE_MS
 
@@ -44,7 +45,7 @@ def describe_reports(reports: Iterable[CheckReport], service: str, now_ms: int) 
                 why = f"{it.error or it.empty_reason or 'no result yet'}{needs}"
                 missing.append(f"Not checked, {it.name} ({', '.join(it.checks)}): {why}")
             else:
-                age = duration(now_ms - it.ran_ms)
+                age = format_time_span(now_ms - it.ran_ms)
                 lines.append(f"Ran {age} ago, {it.name}: {', '.join(it.checks)}")
     if not lines:
         missing.append("No machine reports check results, so nothing is known from the checks.")

@@ -5,8 +5,9 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from statistics import fmean, median
 
+from engine.core.quantities import format_time_span
 from engine.incidents.diagnostics.period import Period
-from engine.incidents.diagnostics.wording import duration, number, series
+from engine.incidents.diagnostics.wording import number, series
 from engine.stream.queries import Diagnostics, MetricsQuery
 from engine.telemetry.buffer import BufferedSecond
 from engine.telemetry.records import MetricKind
@@ -87,7 +88,7 @@ class MetricSummary:
         rows.sort(key=lambda row: -row[0])
         is_narrow = bool(self._query.metric or self._query.service)
         shown = [it for it in rows if is_narrow or it[0] >= MIN_CHANGE][:MAX_SHOWN]
-        step = duration(1_000 * _intervals(period)[1])
+        step = format_time_span(1_000 * _intervals(period)[1])
         lines = [f"Values are means over {step}, oldest first; - is no data."] if shown else []
         lines += [line for _, _, line in shown]
         missing = [f"Only {MAX_SERIES} series were read. Set metric."] if self._is_full else []

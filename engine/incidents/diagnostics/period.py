@@ -2,7 +2,8 @@
 
 from typing import NamedTuple
 
-from engine.incidents.diagnostics.wording import clock_time, duration
+from engine.core.quantities import format_time_span
+from engine.incidents.diagnostics.wording import clock_time
 
 MAX_PERIOD_MS = 3_600_000
 BASELINE_MS = 900_000
@@ -24,7 +25,7 @@ class Period(NamedTuple):
     def heading(self) -> str:
         """The period and its baseline in one sentence."""
         start, end = clock_time(1_000 * self.from_s), clock_time(1_000 * self.to_s)
-        before = duration(1_000 * (self.from_s - self.baseline_s))
+        before = format_time_span(1_000 * (self.from_s - self.baseline_s))
         compared = f", compared with the {before} before" if self.has_baseline else ""
         return f"Period: {start} to {end}{compared}."
 

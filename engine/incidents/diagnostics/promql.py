@@ -4,7 +4,8 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.incidents.diagnostics.wording import clock_time, duration, series
+from engine.core.quantities import format_time_span
+from engine.incidents.diagnostics.wording import clock_time, series
 from engine.stream.queries import Diagnostics, QueryFailed
 
 INTERVALS = 20
@@ -50,7 +51,7 @@ def describe_response(body: bytes, start_s: int, step_s: int) -> Diagnostics:
         reason = "The query matches no series. Check the metric's name and labels."
         return Diagnostics(missing=(reason, *missing))
     rows.sort(key=lambda row: -_magnitude(row[1]))
-    start, step = clock_time(1_000 * start_s), duration(1_000 * step_s)
+    start, step = clock_time(1_000 * start_s), format_time_span(1_000 * step_s)
     lines = [f"One value every {step} from {start} until now; - is no data."]
     for labels, values in rows[:MAX_SERIES]:
         lines.append(f"{_name(labels)}: {series(map(values.get, range(INTERVALS + 1)))}")

@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
 from engine.checks.datastores.sessions import MAX_SESSIONS, Session
-from engine.checks.wording import counted, duration
+from engine.core.quantities import format_duration, pluralize
 from engine.core.redaction import redact_example
 from engine.incidents.diagnostics.wording import joined, when
 from engine.stream.queries import Diagnostics
@@ -30,7 +30,7 @@ def describe_sessions(
     clients = defaultdict[str, list[Session]](list)
     for it in ordered:
         clients[it.client if it.is_client else "the server itself"].append(it)
-    lines = [f"{counted(len(ordered), 'session')} of {service} at {when(read_ms, now_ms)}:"]
+    lines = [f"{pluralize(len(ordered), 'session')} of {service} at {when(read_ms, now_ms)}:"]
     for client, own in list(clients.items())[:MAX_CLIENTS]:
         states = ", ".join(f"{n} {state}" for state, n in Counter(map(_state, own)).most_common())
         lines += [f"  Client {client}: {states}", *_listed(own, blocked)]
@@ -68,11 +68,11 @@ def _line(it: Session, blocks: int) -> str:
     # Redaction comes before the cut, because it would not recognize half of a secret.
     statement = redact_example(it.statement)[:MAX_STATEMENT_CHARS]
     return f"session {it.id}: " + joined(
-        f"{_state(it)} for {duration(it.waiting_ms if it.waits_for else it.state_ms)}",
-        it.transaction_ms and f"transaction open for {duration(it.transaction_ms)}",
+        f"{_state(it)} for {format_duration(it.waiting_ms if it.waits_for else it.state_ms)}",
+        it.transaction_ms and f"transaction open for {format_duration(it.transaction_ms)}",
         it.waits_for and f"{it.waits_for} lock, behind session {holders}",
         it.is_active and it.activity and f"the server reports {it.activity}",
-        blocks and f"blocks {counted(blocks, 'session')}",
+        blocks and f"blocks {pluralize(blocks, 'session')}",
         it.user and f"user {it.user}",
         it.database and f"database {it.database}",
         it.application not in ("", it.client) and f"program {it.application}",

@@ -4,6 +4,8 @@ import math
 from collections.abc import Iterable
 from datetime import UTC, datetime
 
+from engine.core.quantities import format_time_span
+
 _LAST_MS = 253_370_764_800_000
 """The start of the year 9999. A monitored system can report any time."""
 
@@ -22,19 +24,10 @@ def _moment(at_ms: float) -> datetime:
     return datetime.fromtimestamp(max(0, min(at_ms, _LAST_MS)) / 1_000, UTC)
 
 
-def duration(span_ms: float) -> str:
-    """Return a duration in the largest unit that keeps it precise enough, such as ``95 s``."""
-    seconds = max(0, round(span_ms / 1_000))
-    for limit_s, unit_s, unit in ((180, 1, "s"), (10_800, 60, "min"), (172_800, 3_600, "h")):
-        if seconds < limit_s:
-            return f"{round(seconds / unit_s)} {unit}"
-    return f"{round(seconds / 86_400)} days"
-
-
 def when(at_ms: int, now_ms: int) -> str:
     """Return a time with its age, such as ``14:03:27 (95 s ago)``."""
     shown = clock_time(at_ms) if now_ms - at_ms < 43_200_000 else date_time(at_ms)
-    return f"{shown} ({duration(now_ms - at_ms)} ago)"
+    return f"{shown} ({format_time_span(now_ms - at_ms)} ago)"
 
 
 def number(value: float | None) -> str:

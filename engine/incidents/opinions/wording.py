@@ -1,5 +1,6 @@
 """Puts the record of an investigation into words for people. No I/O."""
 
+from engine.core.quantities import pluralize
 from engine.llm.investigation.record import (
     Citation,
     Investigation,
@@ -57,6 +58,6 @@ def _usage(record: Investigation) -> str:
         "" if record.saw_logs else ". Log lines were withheld from the model (send_logs in [llm])"
     )
     return (
-        f"{calls} tool result{'' if calls == 1 else 's'}, {record.tokens:,} tokens, {cost}, "
+        f"{pluralize(calls, 'tool result')}, {record.tokens:,} tokens, {cost}, "
         f"{record.duration_ms / 1_000:.0f} s{logs}"
     )

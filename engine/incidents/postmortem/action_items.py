@@ -8,10 +8,11 @@ from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.core.types import CitationKind, FaultKind, OutcomeKind, RevertChange, RollBack
 from engine.diagnosis.citations import citation_of
 from engine.incidents.postmortem.model import ActionItem, EarlierIncident
-from engine.incidents.postmortem.wording import completed_actions, format_elapsed, join_with_and
+from engine.incidents.postmortem.wording import completed_actions, join_with_and
 from engine.incidents.views.blockers import not_done_because
 from engine.incidents.views.later_text import short_change_id
 from engine.summary.model import ExitKind, SuspectedCause
@@ -124,7 +125,7 @@ def derive_action_items(
         if text := _after_an_undo(incident, attempt):
             yield ActionItem(text=text)
     if notice_ms is not None and notice_ms >= SLOW_TO_NOTICE_MS:
-        took = format_elapsed(notice_ms)
+        took = format_time_span(notice_ms)
         yield ActionItem(text=f"Improve detection: the failure went undetected for {took}.")
     for name in liars:
         yield ActionItem(

@@ -11,6 +11,7 @@ from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.fix_effect import FixEffect
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, ProposalState
+from engine.core.quantities import pluralize
 from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
@@ -260,7 +261,7 @@ def _evidence_of_no_impact(
         return ""
     if not gathered.council.genesis.probe:
         count = probes.succeeded if probes.is_complete else 0
-        return f"{count} probe{'s' if count > 1 else ''} succeeded" if count else ""
+        return f"{pluralize(count, 'probe')} succeeded" if count else ""
     # The SLO probe's row stays on screen when the probe stops; only a row that changes is data.
     rows = [(it.at_ms, it.slo) for it in seen if it.slo is not None]
     measured = [at for (_, old), (at, new) in pairwise(rows) if new.green and new != old]

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, tzinfo
 import msgspec
 
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.incidents.postmortem.blocks import (
     AttachmentsBlock,
     Block,
@@ -29,7 +30,7 @@ from engine.incidents.postmortem.model import (
 from engine.incidents.postmortem.opinion_blocks import opinion_blocks
 from engine.incidents.postmortem.snapshot_blocks import snapshot_blocks
 from engine.incidents.postmortem.timeline import author_name, format_authors, format_names
-from engine.incidents.postmortem.wording import describe_status, format_elapsed, join_with_and, why
+from engine.incidents.postmortem.wording import describe_status, join_with_and, why
 from engine.stream.briefs import SEVERITY_NAMES
 from engine.stream.labels import event_label
 from engine.stream.past_incidents import NOTHING_DONE
@@ -152,7 +153,7 @@ class PostmortemSections:
         told, notice_ms = self._told, self._told.times.notice_ms
         when = f"at {self._at(told.began_ms + (notice_ms or 0))}"
         if notice_ms:
-            when += f", {format_elapsed(notice_ms)} after the first failed request"
+            when += f", {format_time_span(notice_ms)} after the first failed request"
         if told.declared_by:
             return Paragraph(f"The operator {told.declared_by} declared the incident {when}.")
         first = next((it.who for it in told.record if it.kind == "opened"), "")
@@ -217,7 +218,7 @@ class PostmortemSections:
             what = "probes" if is_probe_only else request_name(felt.subject)
             yield Paragraph(
                 f"{capitalize_first(what, [felt.subject])} failed for "
-                f"{least}{format_elapsed(felt.bad_ms)}, {join_with_and(spans)}{more}. "
+                f"{least}{format_time_span(felt.bad_ms)}, {join_with_and(spans)}{more}. "
                 f"{how}"
             )
         if felt.shared_with:
@@ -314,7 +315,7 @@ class PostmortemSections:
                 self._moment(it.at_ms),
                 f"{max(0, it.at_ms - began_ms) / 1_000:.1f} s"
                 if it.at_ms - began_ms < 100_000
-                else format_elapsed(it.at_ms - began_ms),
+                else format_time_span(it.at_ms - began_ms),
                 format_authors(it.who),
                 it.text,
                 str(it.entry or ""),
@@ -407,7 +408,7 @@ def _state(told: Postmortem) -> str:
 
 
 def _span(ms: int | None) -> str:
-    return "" if ms is None else format_elapsed(ms)
+    return "" if ms is None else format_time_span(ms)
 
 
 def _line(graph: ImpactGraph) -> PlotLine:

@@ -20,7 +20,7 @@ from engine.incidents.postmortem.model import RootCauseAnalysis
 from engine.stream.state import UNVERIFIED_STATUS
 from engine.summary import model as account
 from engine.summary.actions import completed_actions as completed_actions
-from engine.summary.formatting import broke, capitalize_first, format_time_span
+from engine.summary.formatting import broke, capitalize_first
 from engine.summary.phrases import describe_action, describe_anomaly
 from engine.summary.phrases import join_with_and as join_with_and
 
@@ -120,8 +120,3 @@ def describe_reason(evidence: HypothesisEvidence) -> str:
         asked=asked, service=signal.service, kind=signal.kind
     )
     return f"{words}: “{evidence.template}”" if evidence.template else words
-
-
-def format_elapsed(ms: int) -> str:
-    """Format a duration, as in ``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min`` or ``2 d 4 h``."""
-    return format_time_span(ms)

@@ -21,6 +21,7 @@ from engine.consensus.state_machine.probation import relapsed_incidents
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.installation import COMMAND, CONSOLE_COMMAND
+from engine.core.quantities import pluralize
 from engine.core.types import (
     FaultKind,
     IncidentAcknowledged,
@@ -278,7 +279,7 @@ def _build_failure(
                 or f"Check the log of {service} for why the fault has returned after its fix"
             )
     joined = [label(council, it) for it in joined_subjects(incident, council)]
-    more = f" (and {len(joined)} more service{'s' if len(joined) > 1 else ''})" if joined else ""
+    more = f" (and {pluralize(len(joined), 'more service')})" if joined else ""
     facts = [
         *change_facts(account, is_for_person=stage is NotificationStage.PEOPLE),
         *_impact(incident, council, account),

@@ -23,10 +23,10 @@ from engine.checks.fix_readings import (
     vacuum_command,
 )
 from engine.checks.host.cleanup import Category
-from engine.checks.wording import counted, size
 from engine.consensus.cluster.generic_actions import block_seconds, is_exhausted_restart
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.integrations import integrations
+from engine.core.quantities import format_size, pluralize
 from engine.core.types import (
     CloseIdleConnections,
     DrainReplica,
@@ -111,7 +111,7 @@ def session_command(action: StopQuery | CloseIdleConnections, store_type: str) -
         if not (name.isascii() and name.isdecimal()):
             return ""  # The name comes from the proposer, and a person may paste the statement.
     else:
-        sessions = counted(min(action.max_count, MAX_CLOSED), "session")
+        sessions = pluralize(min(action.max_count, MAX_CLOSED), "session")
         name, ends, scope = "<id>", True, f" for up to {sessions} of the client, if still idle"
     known = {
         kind.value: statement(name)
@@ -140,13 +140,17 @@ def cleanup_command(action: FreeDiskSpace, cleanup: Cleanup | None) -> str:
     directory = cleanup.directory if cleanup is not None else ""
     count = cleanup.count if cleanup is not None else 0
     if action.category == Category.BUILD_CACHE:
-        return " ".join(prune_command(f"<the cache's size minus up to {size(action.max_bytes)}>"))
+        return " ".join(
+            prune_command(f"<the cache's size minus up to {format_size(action.max_bytes)}>")
+        )
     if action.category == Category.JOURNAL:
         place = shlex.quote(directory) if directory else "<the journal's directory>"
         return " ".join(vacuum_command(place, f"<all but the {count or 'listed'} oldest>"))
     if cleanup is not None and count == 1 and cleanup.lines:
         return f"delete {cleanup.lines[0]}"
-    files = f"up to {counted(count, 'listed file')} in {directory}" if count else "the listed files"
+    files = (
+        f"up to {pluralize(count, 'listed file')} in {directory}" if count else "the listed files"
+    )
     return f"delete {files}, oldest first, until enough space is free"
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from engine.changes.machine.subjects import HOST
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.service_changes import changes_reverted_by
+from engine.core.quantities import pluralize
 from engine.core.types import RemediationPlan, RevertChange
 from engine.notify.message import to_plain_line
 from engine.stream.changes import ShownChange
@@ -35,7 +36,7 @@ def describe_undo_plan(
     phrases = list(dict.fromkeys(_undo_phrase(it[0]) for it in edits))
     named = phrases[:MAX_NAMED_EDITS]
     if more := len(phrases) - len(named):
-        named.append(f"undo {more} more change{'s' * (more > 1)}")
+        named.append(f"undo {pluralize(more, 'more change')}")
     services = [with_node(machine.manifest, it.service) for it in reverts]
     has_migration = any(it.has_migration for it in reverts)
     schema = ", but keep the changed database schema" if has_migration else ""

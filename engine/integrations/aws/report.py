@@ -8,9 +8,9 @@ from engine.checks.collector import CollectorResult
 from engine.checks.delayed_traffic import MAX_PERIODS, DelayedTraffic
 from engine.checks.model import CheckedObject, CheckFinding, CollectorStatus, FindingSeverity
 from engine.checks.sites.catalogue import SITE_DOWN
-from engine.checks.wording import counted
 from engine.core.codec import Malformed
 from engine.core.limitation import Limitation
+from engine.core.quantities import pluralize
 from engine.integrations.aws import checks
 from engine.integrations.aws.diagnosis.own_causes import MAX_ROLLOUT_MS
 from engine.integrations.aws.diagnosis.traffic import (
@@ -202,7 +202,7 @@ class SurveyReport:
             )
             sign = weak_sign(series, it, traffic_of(series, it, now_ms), now_ms)
             if it.messages and it.arn in self._account.dead_letter_queues:
-                count = counted(it.messages, "message")
+                count = pluralize(it.messages, "message")
                 yield replace(warning, summary=f"The dead-letter queue {it.label} has {count}.")
             elif sign and key not in failing:
                 yield replace(warning, summary=f"The {it.title} needs attention: {sign}.")

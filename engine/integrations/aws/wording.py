@@ -1,6 +1,6 @@
 """The quotes and times in sentences about AWS. No I/O."""
 
-from engine.checks.wording import duration
+from engine.core.quantities import format_duration
 from engine.core.redaction import redact_example
 
 MAX_QUOTE_CHARS = 220
@@ -14,4 +14,4 @@ def quoted(text: str) -> str:
 
 def ago(at_ms: int, now_ms: int) -> str:
     """Return the age of an event, such as ``6 min ago``."""
-    return f"{duration(max(2_000, now_ms - at_ms))} ago"
+    return f"{format_duration(max(2_000, now_ms - at_ms))} ago"

@@ -15,7 +15,7 @@ from engine.checks.host.load import LoadReading, ServiceLoad, load_findings
 from engine.checks.host.memory import MemoryReading, OomKillTracker, ServiceMemory, memory_findings
 from engine.checks.host.services import SERVICE_DOWN
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import counted
+from engine.core.quantities import pluralize
 from engine.integrations.kubernetes.metrics import PODS, RESTARTS
 from engine.telemetry.promql import labels
 from engine.telemetry.promql.answers import Labels, Sample
@@ -228,14 +228,14 @@ def _state_finding(service: str, readings: Sequence[ObjectReading]) -> CheckFind
         if "waiting" in values:
             reasons[f"A container is waiting with the reason {row.get('reason', 'unknown')}."] = row
         elif restarts >= CRASH_LOOP_RESTARTS:
-            reasons[f"A container restarted {counted(restarts, 'time')} in 10 minutes."] = row
+            reasons[f"A container restarted {pluralize(restarts, 'time')} in 10 minutes."] = row
         elif "unschedulable" in values:
             reasons["A pod cannot be scheduled."] = row
     short = next((it for it in readings if {"ready", "wanted"} <= it.values.keys()), None)
     if short is None and not reasons:
         return None
     ready, wanted = (int(short.values[it]) if short else 0 for it in ("ready", "wanted"))
-    state = f"has {ready} of {counted(wanted, 'replica')} ready" if short else "is unhealthy"
+    state = f"has {ready} of {pluralize(wanted, 'replica')} ready" if short else "is unhealthy"
     rows = [*reasons.values(), *(it.labels for it in readings if it is short)]
     return CheckFinding(
         check=SERVICE_DOWN.id,

@@ -10,6 +10,7 @@ from typing import Any
 
 from engine.core.installation import COMMAND
 from engine.core.io.command_output import parse_json_output
+from engine.core.quantities import pluralize
 from engine.integrations.kubernetes import inventory
 from engine.integrations.kubernetes.addresses import has_node_ports
 from engine.integrations.kubernetes.login import (
@@ -23,11 +24,7 @@ from engine.integrations.kubernetes.settings import (
     config_maps_in,
     uses_config_maps,
 )
-from engine.platforms.discovered import (
-    DiscoveredService,
-    DiscoveryResult,
-    pluralize,
-)
+from engine.platforms.discovered import DiscoveredService, DiscoveryResult
 from engine.platforms.discovery_options import DiscoveryOptions, KubeContext
 from engine.platforms.discovery_tools import (
     DiscoveryTool,

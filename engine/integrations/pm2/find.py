@@ -10,6 +10,7 @@ import msgspec
 
 from engine.core.io.service_files import read_end
 from engine.core.lifecycle import OrchestratorPhase
+from engine.core.quantities import pluralize
 from engine.host import files
 from engine.host.processes import parent_of
 from engine.host.readings import reading
@@ -28,13 +29,7 @@ from engine.integrations.pm2.state import (
 )
 from engine.integrations.systemd.unit_files import parse_unit
 from engine.platforms.accounts import account_of, user_name
-from engine.platforms.discovered import (
-    DiscoveredLog,
-    DiscoveredService,
-    DiscoveryResult,
-    one_line,
-    pluralize,
-)
+from engine.platforms.discovered import DiscoveredLog, DiscoveredService, DiscoveryResult, one_line
 from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.host_sockets import HostSockets
 from engine.platforms.observed_state import StateUnavailableError

@@ -6,7 +6,8 @@ from collections import Counter
 from typing import NamedTuple
 
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_DETAILS, counted, duration
+from engine.checks.wording import MAX_DETAILS
+from engine.core.quantities import format_duration, pluralize
 from engine.integrations.postfix.checks import QUEUE
 from engine.integrations.postfix.deferrals import Deferral, Reason
 from engine.topology.health import Availability, WorkHealth, WorkKind
@@ -135,12 +136,12 @@ def queue_health(spool: Spool, service: str, finding: CheckFinding | None) -> Wo
 def _length_sentence(spool: Spool, service: str, now_ms: int) -> str:
     length = sum(spool.lengths.values())
     text = f"The queue of {service} holds {'at least ' * (not spool.is_complete)}"
-    text += counted(length, "message")
+    text += pluralize(length, "message")
     if not spool.messages:
         return f"{text}."
     age_ms = max(0, now_ms - min(it.arrived_ms for it in spool.messages))
     is_sample = len(spool.messages) < length
-    return f"{text}, and the oldest has waited {'at least ' * is_sample}{duration(age_ms)}."
+    return f"{text}, and the oldest has waited {'at least ' * is_sample}{format_duration(age_ms)}."
 
 
 def _deferrals_for(reason: Reason | None, messages: list[Message]) -> list[Deferral]:

@@ -3,7 +3,8 @@
 from engine.checks.datastores.replication import ReplicationState
 from engine.checks.datastores.store import Store
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, size
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK
+from engine.core.quantities import format_size
 from engine.core.types import FaultKind
 
 SLOT_BYTES = 1 << 30
@@ -70,7 +71,7 @@ def _wal_findings(store: Store, state: ReplicationState) -> list[CheckFinding]:
             SLOT,
             FindingSeverity.WARNING if retained >= SLOT_BYTES else FindingSeverity.INFO,
             f"The replication slot {name} of {store.service} is inactive and retains "
-            f"{size(retained)} of WAL.",
+            f"{format_size(retained)} of WAL.",
             about=CheckedObject("slot", name),
             command=store.sql("SELECT * FROM pg_replication_slots"),
             value=retained,

@@ -11,7 +11,7 @@ from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.store import Store
 from engine.checks.debounce import Debouncer
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import duration
+from engine.core.quantities import format_duration
 
 IN_USE_MS = 600_000
 """A replica serves applications if one has queried it within this time."""
@@ -129,7 +129,7 @@ def _not_following(store: Store, standby: Standby, *, is_used: bool) -> list[Che
         summary = f"Replication to the replica {name} has stopped: {why}."
     elif standby.lag_ms >= MAX_LAG_MS:
         is_stale = True
-        summary = f"The replica {name} is {duration(standby.lag_ms)} behind its primary."
+        summary = f"The replica {name} is {format_duration(standby.lag_ms)} behind its primary."
     else:
         return []
     is_felt = is_stale and is_used

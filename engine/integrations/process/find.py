@@ -12,6 +12,7 @@ import msgspec
 
 from engine.changes.host.servers import is_general_program, server_of
 from engine.changes.read.host.processes import Process, read_process
+from engine.core.quantities import pluralize
 from engine.host import clock, files, kernel
 from engine.host.processes import all_pids, parent_of, proc_link, proc_text
 from engine.host.procfs import read_process_stat
@@ -26,7 +27,6 @@ from engine.platforms.discovered import (
     SocketUse,
     kind_of,
     one_line,
-    pluralize,
 )
 from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.host_sockets import HostSockets

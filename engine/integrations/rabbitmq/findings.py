@@ -6,7 +6,8 @@ import msgspec
 
 from engine.checks.datastores.store import Store
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK, size
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK
+from engine.core.quantities import format_size
 from engine.integrations.rabbitmq.checks import ALARM
 
 HIGH_SHARE = 0.9
@@ -33,12 +34,12 @@ def alarm_findings(store: Store, nodes: Sequence[BrokerNode]) -> list[CheckFindi
     findings: list[CheckFinding] = []
     for it in nodes:
         if it.mem_alarm or it.mem_used >= HIGH_SHARE * it.mem_limit > 0:
-            state = f"uses {size(it.mem_used)} of memory with a limit of {size(it.mem_limit)}"
+            state = f"uses {format_size(it.mem_used)} of memory with a limit of {format_size(it.mem_limit)}"
             amounts = (it.mem_used, it.mem_limit)
             findings.append(_finding(store, it, "memory", state, amounts, bool(it.mem_alarm)))
         free, needed = (n if isinstance(n, int) else 0 for n in (it.disk_free, it.disk_free_limit))
         if it.disk_free_alarm or 0 < free < 2 * needed:
-            state = f"has {size(free)} of free disk space and requires {size(needed)}"
+            state = f"has {format_size(free)} of free disk space and requires {format_size(needed)}"
             findings.append(_finding(store, it, "disk", state, (free, needed), it.disk_free_alarm))
     return sorted(findings, key=lambda it: -it.severity)[:MAX_FINDINGS_PER_CHECK]
 

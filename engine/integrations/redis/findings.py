@@ -15,7 +15,7 @@ from engine.checks.datastores.store import UNSAVED, Store
 from engine.checks.debounce import Debouncer
 from engine.checks.host.forecast import Forecast, Forecaster
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import counted, duration, size
+from engine.core.quantities import format_duration, format_size, pluralize
 from engine.integrations.redis.checks import EVICTIONS, MEMORY, SAVES, SLOW_COMMANDS
 
 WINDOW_MS = 60_000
@@ -176,17 +176,17 @@ def _memory_findings(
     elif ahead:
         severity, effect = ahead.severity, f"will reject writes {ahead.when}"
         if lasting := info.key_count() - info.key_count("expires"):
-            effect += f". It holds {counted(lasting, 'key')} without an expiry"
+            effect += f". It holds {pluralize(lasting, 'key')} without an expiry"
     return [
         store.finding(
             MEMORY,
             severity,
-            f"{store.service} uses {size(used)} with a maxmemory of {size(limit)} and the policy "
+            f"{store.service} uses {format_size(used)} with a maxmemory of {format_size(limit)} and the policy "
             f"{policy}, so it {effect}.",
             command=store.command("info", "memory"),
             value=used,
             limit=limit,
-            details=[f"{counted(rejected, 'command')} rejected in the last minute"]
+            details=[f"{pluralize(rejected, 'command')} rejected in the last minute"]
             * bool(rejected),
         )
     ]
@@ -197,8 +197,8 @@ def _eviction_findings(store: Store, info: RedisInfo, evicted: int) -> list[Chec
         return []
     is_thrashing = evicted > max(MIN_EVICTIONS, info.key_count())
     summary, past = (
-        f"{store.service} evicted {counted(evicted, 'key')} {period} and holds "
-        f"{info.key_count():,} in its maxmemory of {size(info.number('maxmemory'))}."
+        f"{store.service} evicted {pluralize(evicted, 'key')} {period} and holds "
+        f"{info.key_count():,} in its maxmemory of {format_size(info.number('maxmemory'))}."
         for period in _LAST_MINUTE
     )
     return [
@@ -247,8 +247,8 @@ def _unsaved_findings(store: Store, info: RedisInfo) -> list[CheckFinding]:
         store.finding(
             UNSAVED,
             FindingSeverity.INFO,
-            f"{store.service} holds {counted(keys, 'key')} and has not saved "
-            f"{counted(changes, 'change')} to disk, which a restart can lose.",
+            f"{store.service} holds {pluralize(keys, 'key')} and has not saved "
+            f"{pluralize(changes, 'change')} to disk, which a restart can lose.",
             command=store.command("info", "persistence"),
             value=changes,
         )
@@ -262,8 +262,8 @@ def _slow_command_findings(store: Store, commands: Sequence[SlowCommand]) -> lis
         return []
     total_ms = sum(it.duration_ms for it in recent)
     summary, past = (
-        f"Slow commands blocked {store.service} for {duration(total_ms)} {period}. "
-        f"The slowest was {slowest.name} with {duration(slowest.duration_ms)}."
+        f"Slow commands blocked {store.service} for {format_duration(total_ms)} {period}. "
+        f"The slowest was {slowest.name} with {format_duration(slowest.duration_ms)}."
         for period in _LAST_MINUTE
     )
     return [

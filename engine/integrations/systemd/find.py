@@ -5,6 +5,7 @@ import os
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+from engine.core.quantities import pluralize
 from engine.host import files, identity
 from engine.host.processes import proc_link
 from engine.integrations.systemd import inventory
@@ -15,7 +16,7 @@ from engine.integrations.systemd.selection import Unit, UnitFacts, definition_of
 from engine.integrations.systemd.state import units_in
 from engine.platforms import tools
 from engine.platforms.accounts import may_report, user_name
-from engine.platforms.discovered import DiscoveryResult, one_line, pluralize
+from engine.platforms.discovered import DiscoveryResult, one_line
 from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.host_sockets import HostSockets
 from engine.platforms.names import USER_NAME

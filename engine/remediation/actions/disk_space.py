@@ -15,9 +15,9 @@ from engine.checks.host.read.expendable import build_cache_bytes
 from engine.checks.host.read.filesystem_identity import FilesystemIdentity
 from engine.checks.host.read.safe_files import open_directory, open_unused
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import counted, size
 from engine.consensus.cluster.finding_refs import ledger_finding
 from engine.core.clock import Clock
+from engine.core.quantities import format_size, pluralize
 from engine.core.types import FreeDiskSpace
 from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
@@ -108,9 +108,9 @@ class FreeDiskSpaceHandler(ActionHandler[FreeDiskSpace]):
     def _record(self, listing: Listing, deleted: list[ListedFile], context: ActionContext) -> None:
         """Write the record after the deletion, because it may be on the same filesystem."""
         files = tuple((_as_text(it.path), it.size_bytes) for it in deleted)
-        total = size(sum(it.size_bytes for it in deleted))
+        total = format_size(sum(it.size_bytes for it in deleted))
         log.warning(
-            "files_deleted", mount=listing.mount, what=counted(len(files), "file"), size=total
+            "files_deleted", mount=listing.mount, what=pluralize(len(files), "file"), size=total
         )
         if not self._log.record(_target(listing), context.order, files):
             log.warning("deletion_not_recorded", files=[it for it, _ in files])

@@ -14,11 +14,11 @@ import msgspec
 
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.core.durations import parse_duration_s
 from engine.core.installation import COMMAND
 from engine.core.net.access import AccessScope, Grant, check
 from engine.core.net.token import read_token
 from engine.core.paths import DataPaths
+from engine.core.quantities import parse_duration_s
 from engine.core.types import ChangeKind, ChangeVerdict
 from engine.incidents.change_verification import (
     Verification,

@@ -5,7 +5,8 @@ from typing import NamedTuple
 
 from engine.core.installation import COMMAND
 from engine.core.io.files import MIN_FREE_BYTES
-from engine.server.data_dir.contents import GIB, KIB, MIB, FileUsage
+from engine.core.quantities import format_size
+from engine.server.data_dir.contents import GIB, FileUsage
 
 LOW_SHARE = 10
 """A notification is sent when less than 1/``LOW_SHARE`` of the disk is free."""
@@ -33,14 +34,6 @@ def low_space_threshold(space: DiskCapacity) -> int:
     return bound
 
 
-def format_bytes(size: int) -> str:
-    """Format a number of bytes with a binary unit."""
-    for unit, name in ((GIB, "GiB"), (MIB, "MiB"), (KIB, "KiB")):
-        if size >= unit:
-            return f"{size / unit:.1f} {name}" if size < 10 * unit else f"{size // unit} {name}"
-    return f"{size} bytes"
-
-
 def describe_low_disk(space: DiskCapacity, root: str) -> str:
     """Describe the effect of low disk space on the instance in ``root``. Return "" if there is enough."""
     # True wherever the agents run: those on other nodes do not use this disk.
@@ -49,8 +42,7 @@ def describe_low_disk(space: DiskCapacity, root: str) -> str:
         return f"the disk of {root} is full: {effect}"
     if bound := low_space_threshold(space):
         return (
-            f"the disk of {root} has less than {format_bytes(bound)} free: when it is full, "
-            f"{effect}"
+            f"the disk of {root} has less than {format_size(bound)} free: when it is full, {effect}"
         )
     return ""
 
@@ -59,9 +51,9 @@ def describe_disk_remedy(uses: Sequence[FileUsage], root: str) -> str:
     """Return advice for freeing disk space. The given file sizes must be sorted with the largest first."""
     total = sum(it.size for it in uses)
     largest = (
-        f", and the largest part is {uses[0].name} ({format_bytes(uses[0].size)})" if uses else ""
+        f", and the largest part is {uses[0].name} ({format_size(uses[0].size)})" if uses else ""
     )
     return (
-        f"free up space on that disk; the data directory uses {format_bytes(total)}{largest}; "
+        f"free up space on that disk; the data directory uses {format_size(total)}{largest}; "
         f"see {COMMAND} doctor --data-dir {root}"
     )

@@ -11,6 +11,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
+from engine.core.quantities import format_age
 from engine.core.redaction import printable
 from engine.host import clock
 from engine.host.files import is_same_file
@@ -26,7 +27,7 @@ from engine.host.processes import (
 from engine.host.readings import reading
 from engine.host.users import User
 from engine.walk.model import ChangedFile
-from engine.walk.read.paths import attributes_of, time_ago
+from engine.walk.read.paths import attributes_of
 
 MAX_ENTRIES, MAX_CHANGED, RECENT_S, SEARCH_S = 100_000, 8, 86_400, 1.0
 _NOT_SEARCHED = frozenset(
@@ -96,7 +97,9 @@ def changed_files(
         elif not any(it.is_missing for it in changed):
             missing = _missing_from(shown) if is_same_file(root, "/") else ""
             what = "deleted" if missing else "a file was deleted or renamed"
-            changed.append(ChangedFile(missing or shown, f"{what} {time_ago(age_s)}", age_s, True))
+            changed.append(
+                ChangedFile(missing or shown, f"{what} {format_age(1_000 * age_s)}", age_s, True)
+            )
     return changed
 
 

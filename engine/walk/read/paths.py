@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from engine.changes.read.files import user_name
+from engine.core.quantities import format_age
 from engine.host import clock, files, identity
 from engine.host.access import has_access
 from engine.host.processes import path_in_root, root_of
@@ -132,14 +133,6 @@ def group_name(gid: int) -> str:
     return str(gid)
 
 
-def time_ago(age_s: float) -> str:
-    """Return a past time in words, such as ``4 min ago``."""
-    minutes = max(0, int(age_s) // 60)
-    units = ((2_880, 1_440, "days"), (120, 60, "h"), (1, 1, "min"))
-    ages = (f"{minutes // size} {it} ago" for at, size, it in units if minutes >= at)
-    return next(ages, "just now")
-
-
 def attributes_of(status: os.stat_result, *, is_numeric: bool = False) -> str:
     """Return a file's owner, mode and time of the last change."""
     owner = (
@@ -147,6 +140,6 @@ def attributes_of(status: os.stat_result, *, is_numeric: bool = False) -> str:
         if is_numeric
         else f"{user_name(status.st_uid)}:{group_name(status.st_gid)}"
     )
-    age = time_ago(clock.time_s() - status.st_ctime)
+    age = format_age(1_000 * (clock.time_s() - status.st_ctime))
     mode = "a link" if stat.S_ISLNK(status.st_mode) else f"{stat.S_IMODE(status.st_mode):04o}"
     return f"{owner}, {mode}, changed {age}"

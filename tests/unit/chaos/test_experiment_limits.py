@@ -49,5 +49,5 @@ def test_the_longest_experiment_is_read_in_time() -> None:
 def test_a_longer_file_is_refused_by_name(tmp_path: Path) -> None:
     path = tmp_path / "leak.yaml"
     path.write_bytes(GOOD + b"#" * MAX_FILE_BYTES)
-    with pytest.raises(Malformed, match=r"leak\.yaml: the file is larger than 32 KiB"):
+    with pytest.raises(Malformed, match=r"leak\.yaml: the file is larger than 32\.0 KiB"):
         read_experiment(path)

@@ -42,7 +42,7 @@ def test_a_file_in_a_legacy_code_page_is_rejected_with_the_line_number(tmp_path:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("#" * (MAX_BYTES + 1), "larger than 1 MiB; remove what"),
+        ("#" * (MAX_BYTES + 1), "larger than 1.0 MiB; remove what"),
         ("a=[" + "1," * MAX_PARTS + "]", f"the limit is {MAX_PARTS}; remove some"),
         ("\n" + "a." * (MAX_DOTS + 1) + "a=1", f"line 2: a key has more than {MAX_DOTS} dots"),
         (

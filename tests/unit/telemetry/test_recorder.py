@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.record import parse_seconds, parse_timestamp
+from engine.cli.record import parse_timestamp
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
 from engine.core.codec import Malformed
 from engine.core.types import ServiceName
@@ -138,9 +138,4 @@ def test_a_gap_is_no_record_and_a_flood_of_one_line_is_bounded() -> None:
 
 
 def test_times_and_durations_are_parsed_in_common_formats() -> None:
-    assert (parse_seconds("90s"), parse_seconds("10m"), parse_seconds("1.5h")) == (
-        90.0,
-        600.0,
-        5_400.0,
-    )
     assert parse_timestamp("2023-11-14T22:13:20Z") == parse_timestamp("1700000000") == START

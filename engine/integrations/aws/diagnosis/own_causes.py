@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from engine.checks.delayed_traffic import RequestPeriod
 from engine.checks.model import CheckedObject
-from engine.checks.wording import counted
+from engine.core.quantities import pluralize
 from engine.integrations.aws import checks
 from engine.integrations.aws.account import Account
 from engine.integrations.aws.diagnosis.traffic import DELAY_MS, MIN_FAILED, failure_in, traffic_of
@@ -271,7 +271,7 @@ def _logged_error(account: Account, resource: Resource, errors: LoggedErrors) ->
         object=resource.subject,
         statement=log_evidence(resource, errors)[0],
         evidence=tuple(
-            f"The dead-letter queue {it.label} has {counted(it.messages, 'message')}."
+            f"The dead-letter queue {it.label} has {pluralize(it.messages, 'message')}."
             for it in dead
             if it.messages
         ),

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from engine.checks.delayed_traffic import RequestPeriod
 from engine.checks.model import CheckedObject
-from engine.checks.wording import duration
+from engine.core.quantities import format_duration
 from engine.integrations.aws import checks
 from engine.integrations.aws.account import Account, Route, callee_of
 from engine.integrations.aws.diagnosis.balancer_errors import visitors_failure
@@ -137,7 +137,9 @@ class AccountWalker:
             if trail := self._behind_queue(consumer, queue, is_old=age_s >= OLD_MESSAGE_S):
                 state = queue.state if trail.origin else f"{queue.state}, and no invocation"
                 step = Step(f"{queue.title} → {consumer.label}", _FAILED, state)
-                detail = f"messages in {queue.label} have waited for {duration(1_000 * age_s)}"
+                detail = (
+                    f"messages in {queue.label} have waited for {format_duration(1_000 * age_s)}"
+                )
                 return Outcome(
                     consumer.key, Availability.DOWN, detail, trail.behind(consumer.key, step)
                 )

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from engine.checks.delayed_traffic import RequestPeriod
-from engine.checks.wording import duration
+from engine.core.quantities import format_duration
 from engine.integrations.aws.diagnosis.traffic import (
     MIN_FAILED,
     STALE_MS,
@@ -33,7 +33,7 @@ def weak_sign(
     if periods and not resource.consumed and throttled > max(MIN_FAILED, periods[-1].requests):
         return "most of its calls are throttled"
     if (age_s := backlog_s(series, resource, now_ms)) >= OLD_MESSAGE_S:
-        return f"its messages have waited for {duration(1_000 * age_s)}"
+        return f"its messages have waited for {format_duration(1_000 * age_s)}"
     return ""
 
 
@@ -51,7 +51,7 @@ def quiet_state(
     if sign := weak_sign(series, resource, periods, now_ms):
         return Availability.UNKNOWN, sign
     if not periods or now_ms - periods[-1].to_ms > STALE_MS:
-        return Availability.UNKNOWN, f"no requests in the last {duration(STALE_MS)}"
+        return Availability.UNKNOWN, f"no requests in the last {format_duration(STALE_MS)}"
     last = periods[-1]
     detail = f"{last.requests - last.failed:,} of {last.requests:,} requests succeeded in a minute"
     return Availability.UNKNOWN if last.is_failing else Availability.UP, detail

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterator, Sequence
 
-from engine.checks.wording import counted
+from engine.core.quantities import pluralize
 from engine.integrations.aws.model import (
     Key,
     Kind,
@@ -43,7 +43,7 @@ def read(api: Reader, key: Key, _peers: Sequence[Key]) -> Resource | None:
         key=key,
         label=key.name,
         arn=arn,
-        state=f"{counted(count, 'message')} waiting",
+        state=f"{pluralize(count, 'message')} waiting",
         settings=(configuration,),
         metrics=(
             Metric(

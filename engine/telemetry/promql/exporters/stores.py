@@ -17,8 +17,8 @@ from engine.checks.datastores.store import Store
 from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.services import SERVICE_DOWN
 from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import counted, duration
 from engine.core.integrations import ExtensionPoint
+from engine.core.quantities import format_duration, pluralize
 from engine.telemetry.promql.answers import Sample
 from engine.telemetry.promql.exporters.base import (
     ExporterChecks,
@@ -168,7 +168,7 @@ def _session_findings(store: Store, values: Mapping[str, float]) -> Iterator[Che
         yield store.finding(
             locks.BLOCKED,
             FindingSeverity.CRITICAL if is_held else FindingSeverity.WARNING,
-            f"{counted(waiting, 'query', 'queries')} of {store.service} wait for a lock.",
+            f"{pluralize(waiting, 'query', 'queries')} of {store.service} wait for a lock.",
             command=command,
             value=waiting,
         )
@@ -176,7 +176,7 @@ def _session_findings(store: Store, values: Mapping[str, float]) -> Iterator[Che
         yield store.finding(
             sessions.LONG_TRANSACTION,
             FindingSeverity.WARNING,
-            f"A transaction of {store.service} has been open for {duration(max(idle_ms, open_ms))}.",
+            f"A transaction of {store.service} has been open for {format_duration(max(idle_ms, open_ms))}.",
             about=CheckedObject("transaction", "oldest"),
             command=command,
             value=max(idle_ms, open_ms),

@@ -17,6 +17,7 @@ from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.core.codec import Malformed
 from engine.core.paths import STATE_HISTORY_FILE_NAME
+from engine.core.quantities import format_time_span
 from engine.core.types import (
     ExternalNoteAdded,
     FactsRecorded,
@@ -50,7 +51,7 @@ from engine.incidents.postmortem.impact import (
 )
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
-from engine.incidents.postmortem.wording import describe_failure, format_elapsed
+from engine.incidents.postmortem.wording import describe_failure
 from engine.incidents.state_history import StateHistory
 from engine.incidents.views.summaries import open_incident_summary as told_now
 from engine.stream.state import Health, LinkRow, ScreenState
@@ -568,4 +569,4 @@ def test_an_incident_that_people_ended_says_how(tmp_path: Path) -> None:
     [(449, "0.4 s"), (9_960, "10 s"), (59_700, "1 min"), (125_000, "2 min 5 s"), (187_200_000, "2 d 4 h")],
 )  # fmt: skip
 def test_durations_are_formatted_for_reading(ms: int, words: str) -> None:
-    assert format_elapsed(ms) == words
+    assert format_time_span(ms) == words

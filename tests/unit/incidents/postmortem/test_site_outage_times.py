@@ -7,9 +7,10 @@ import pytest
 from msgspec.structs import replace
 
 from engine.checks.registry import CHECKS
+from engine.core.quantities import format_time_span
 from engine.incidents.views.briefs import BriefContext, incident_brief
 from engine.incidents.views.summaries import open_incident_summary
-from engine.stream.incident_status import duration_label, format_time_span
+from engine.stream.incident_status import duration_label
 from engine.summary.formatting import describe_losses, describe_response
 from engine.summary.model import IncidentSummary
 from tests.unit.agents.checked_site import WEB

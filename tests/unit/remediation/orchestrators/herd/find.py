@@ -3,11 +3,8 @@
 import json
 from collections.abc import Awaitable, Callable
 
-from engine.platforms.discovered import (
-    DiscoveredService,
-    DiscoveryResult,
-    pluralize,
-)
+from engine.core.quantities import pluralize
+from engine.platforms.discovered import DiscoveredService, DiscoveryResult
 from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.tool_query import ToolQueryError, query_tool
 
