@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from engine.backtest.symptoms import Symptom, SymptomKind
-from engine.summary.formatting import format_time_span
+from engine.core.quantities import format_time_span
 from engine.telemetry.promql.model import ERRORS
 
 __all__ = [

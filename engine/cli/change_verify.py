@@ -20,6 +20,7 @@ from engine.cli.submit import fetch_config_status, own_node
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.instances import label_of
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.core.types import ChangeVerdict
 from engine.incidents.change_status import ChangeStatus
 from engine.incidents.change_verification import NO_CHANGE, DeploymentWatch, Verification, verify
@@ -27,7 +28,7 @@ from engine.incidents.postmortem.escaping import plain
 from engine.incidents.views.undo_progress import UndoProgress, UndoStage
 from engine.stream.changes import PENDING
 from engine.summary.change_text import change_statement, undo_advice
-from engine.summary.formatting import capitalize_first, format_time_span
+from engine.summary.formatting import capitalize_first
 from engine.summary.names import command_name
 
 __all__ = ["add_arguments", "run"]

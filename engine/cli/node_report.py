@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.stream.state import NodeRole, NodeRow, ScreenState
-from engine.summary.formatting import format_time_span
 
 __all__ = ["move_warnings", "node_findings", "node_table", "paging_finding"]
 

@@ -202,7 +202,7 @@ class StoredColumn(NamedTuple):
 
     table: str
     name: str
-    encoding: Callable[[Conversion, Any], object]
+    encoding: Callable[[Conversion, Any], bytes | str]
     conversions: dict[str, Conversion]
     """The conversion for each value of ``kind``."""
     kind: str = "''"
@@ -213,7 +213,7 @@ class StoredColumn(NamedTuple):
         """The SQL expression for the converted value."""
         return f"convert_{self.table}({self.kind}, {self.name})"
 
-    def converted(self, kind: str, stored: object) -> object:
+    def converted(self, kind: str, stored: bytes | str) -> bytes | str:
         """Return one stored value in its current form."""
         convert = self.conversions.get(kind)
         return stored if convert is None else self.encoding(convert, stored)

@@ -7,6 +7,7 @@ import msgspec
 
 from engine.core.codec import digest_of, encode
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.core.truncate import CUT, shorten_statement, truncate_middle
 from engine.notify.engine_status import (
     TRACE,
@@ -20,7 +21,7 @@ from engine.notify.engine_status import (
 from engine.stream.briefs import SEVERITY_NAMES
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
-from engine.summary.formatting import capitalize_first, format_time_span
+from engine.summary.formatting import capitalize_first
 
 MAX_TEXT_CHARACTERS = 300
 """Maximum length of one piece of external text."""

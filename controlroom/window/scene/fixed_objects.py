@@ -20,7 +20,6 @@ from controlroom.window.scene.comets import CROSS
 from controlroom.window.scene.fleet import FleetLayout
 from controlroom.window.scene.incident import ACTUATOR
 from controlroom.window.scene.incident_timing import IncidentTiming
-from controlroom.window.scene.kept import drill as drill
 from controlroom.window.scene.map_objects import SHAPES, kind_and_name
 from controlroom.window.scene.palette import (
     BAD,

@@ -46,6 +46,7 @@ from engine.assistant.ask.understanding import (
 )
 from engine.assistant.ask.user_availability import UserAvailability
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.incidents.postmortem.first_page import times_note
 from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
 from engine.incidents.postmortem.wording import describe_status, join_with_and, why
@@ -61,7 +62,6 @@ from engine.summary.formatting import (
     describe_change_coverage,
     describe_external_actions,
     describe_page,
-    format_time_span,
     service_names,
 )
 

@@ -13,6 +13,7 @@ from engine.assistant.ask.user_availability import (
 )
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.core.types import ChangeInitiator, FaultKind
 from engine.incidents.postmortem.action_items import REPLACE
 from engine.incidents.postmortem.impact import FailurePeriod
@@ -29,7 +30,6 @@ from engine.summary.formatting import (
     describe_problem,
     describe_response,
     describe_suspect,
-    format_time_span,
     headline,
     service_names,
 )

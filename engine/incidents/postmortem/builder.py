@@ -11,7 +11,7 @@ from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.fix_effect import FixEffect
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, ProposalState
-from engine.core.quantities import pluralize
+from engine.core.quantities import format_time_span, pluralize
 from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
@@ -53,7 +53,6 @@ from engine.summary.exits import with_recorded_exit
 from engine.summary.formatting import (
     broke,
     describe_problem,
-    format_time_span,
     logged_cause_id,
     request_name,
     summary_text,

@@ -8,6 +8,7 @@ from engine.checks.work import JOB_CHECK_IDS
 from engine.consensus.cluster.finding_refs import SITE_SUBJECT_PREFIX, is_site_subject
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
+from engine.core.quantities import format_time_span
 from engine.incidents.postmortem.blocks import Block, Paragraph, TableBlock
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.wording import why
@@ -23,7 +24,6 @@ from engine.summary.formatting import (
     describe_what_fails,
     down_site_names,
     format_impact_share,
-    format_time_span,
     name_sites,
     service_names,
 )

@@ -13,6 +13,7 @@ from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.core.types import AssessmentVerdict
 from engine.incidents.views.blockers import UNDER_WAY, blocking_reason
 from engine.incidents.views.change_facts import change_to_undo, undo_step
@@ -42,7 +43,6 @@ from engine.summary.formatting import (
     describe_response,
     describe_site_outage,
     follow_up_task,
-    format_time_span,
     format_user_share,
     is_observed_crash,
     service_names,

@@ -14,6 +14,7 @@ import msgspec
 from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.exit_codes import signal_text
+from engine.core.quantities import format_time_span
 from engine.diagnosis.scope import causes_of
 from engine.incidents.views.warnings import MAX_WARNINGS
 from engine.notify.engine_status import ActiveWarning
@@ -24,7 +25,6 @@ from engine.remediation.resources.bindings import (
 )
 from engine.stream.findings import REPEATED_CRASH_CHECK, FindingObject, ShownFinding
 from engine.summary.exits import is_crash
-from engine.summary.formatting import format_time_span
 from engine.summary.names import label
 from engine.telemetry.sliding_window import SlidingWindow
 

@@ -50,7 +50,7 @@ def fleet_status(state: ScreenState) -> FleetStatus:
         not _is_muted(state, it) for it in _incidents(state)
     ):
         return FleetStatus.CRITICAL
-    is_stale = state.map or MapRow().stale or any(it.is_stale for it in state.sites.values())
+    is_stale = (state.map or MapRow()).stale or any(it.is_stale for it in state.sites.values())
     if is_stale or Health.UNKNOWN in services or state.swarm is None:
         return FleetStatus.UNKNOWN
     is_waiting = any(it.health is Health.BROKEN for it in state.externals.values())

@@ -7,12 +7,12 @@ from engine.consensus.cluster.finding_refs import finding_digest
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.check_findings import active_findings
+from engine.core.quantities import format_time_span
 from engine.core.types import ActedWhilePartitioned, AuthorId
 from engine.notify.engine_status import UnreachableNode
 from engine.server.nodes.join_protocol import FRESH_MS
 from engine.server.nodes.permits import PARTITION_AFTER_MS
 from engine.summary.findings import ledger_findings
-from engine.summary.formatting import format_time_span
 
 __all__ = ["NodeAbsenceTracker", "unexplained"]
 

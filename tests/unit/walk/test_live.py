@@ -8,7 +8,7 @@ from engine.checks.model import CheckedObject, CheckFinding, CheckReport, Findin
 from engine.checks.tracking import ReportBuilder
 from engine.core.installation import COMMAND
 from engine.server.walks.walk_collector import MachineState, WalkCollector
-from engine.summary.findings import reported_finding, request_path
+from engine.summary.findings import reported_finding
 from engine.telemetry.check_results import CheckResults
 from engine.topology.health import Availability, SiteHealth
 from engine.topology.model import Route, Site, SystemMap
@@ -99,10 +99,10 @@ def test_the_chain_reaches_people_with_the_finding_about_its_site(live):
         builder.record(collector, result, live.now_ms)
     report = builder.report(live.now_ms)
     shown = [reported_finding(it, "") for it in report.findings if it.check == "site.down"]
-    hops = request_path(shown, is_confirmed=False)
+    (hops,) = [it.chain for it in shown]
     assert f"✗ proxy → {live.host.upstream.path}: permission denied" in hops
     assert [it.split(" ")[0] for it in hops[-2:]] == ["Cause", "Next:"]
-    assert request_path(shown, is_confirmed=True) == [*hops[:-2], hops[-1]]
+    assert shown[0].walk.hops == hops[:-2]
 
 
 def test_an_agent_knows_by_its_own_clock_whether_a_walk_has_ended():

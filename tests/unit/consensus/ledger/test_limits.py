@@ -189,7 +189,7 @@ def test_a_proof_of_many_small_parts_is_checked_in_time(tmp_path: Path) -> None:
     assert_held_at_its_limit(refused(read_any, "a certificate or evidence"), build)
     path = tmp_path / "long"
     path.write_bytes(bytes(MAX_PROOF_BYTES + 1))
-    refused(read_any, "larger than 4 MiB; the file is not a ledger")(path)
+    refused(read_any, "larger than 4.0 MiB; the file is not a ledger")(path)
 
 
 def test_a_genesis_of_many_operators_is_read_in_time(tmp_path: Path) -> None:

@@ -31,6 +31,7 @@ from engine.incidents.postmortem.blocks import Code
 from engine.incidents.postmortem.change_blocks import change_blocks, undo_items
 from engine.incidents.state_history import StateHistory, read_incident_details
 from engine.incidents.views import Projection
+from engine.incidents.views.brief_writer import BriefWriter
 from engine.incidents.views.change_facts import (
     change_facts,
     change_warnings,
@@ -265,9 +266,11 @@ def test_the_postmortem_has_the_whole_diff_and_an_llm_gets_no_text(
 def test_the_console_shows_the_blamed_change(failing: FailingSite) -> None:
     changes = history(failing.blamed())
     facts(failing, changes)
-    state = Projection(failing.council, failing.windows[0]).state(failing.now_ms)
-    state = with_changes(state, changes, failing.impact.told, failing.council)
-    text = incident_text(state)
+    projection = Projection(failing.council, failing.windows[0])
+    summaries = failing.impact.told
+    state = with_changes(projection.state(failing.now_ms), changes, summaries, failing.council)
+    writer = BriefWriter(failing.council, projection.story, lambda it, _: summaries[it.key])
+    text = incident_text(writer.in_state(state, {}, changes.changes))
 
     assert "Changed  web: the file /etc/app.conf changed" in text
     assert list(state.changes) == [changes.changes[0].id]

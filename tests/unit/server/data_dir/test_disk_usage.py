@@ -183,9 +183,9 @@ def test_doctor_lists_the_largest_files_first_with_their_limits(
 
     disk, ledgers, trace, unknown, rest = examine_disk(run.root)
 
-    assert disk == DoctorFinding("disk", DoctorStatus.OK, "50 GiB of 100 GiB free")
+    assert disk == DoctorFinding("disk", DoctorStatus.OK, "50.0 GiB of 100.0 GiB free")
     assert "agents/*/ledger.sqlite × 5: an agent's ledger, grows with the ledger" in ledgers.detail
-    assert "at most 64 MiB" in trace.detail
+    assert "at most 64.0 MiB" in trace.detail
     assert (unknown.status, unknown.detail.partition(":")[0]) == (DoctorStatus.OPTIONAL, "core.1")
     assert "small files" in rest.detail
 
