@@ -5,6 +5,8 @@ The states are plain values, built frame by frame as an engine publishes them.
 
 from msgspec.structs import replace
 
+from engine.stream.briefs import FixStep, IncidentBrief
+from engine.stream.incident_status import state_label
 from engine.stream.state import (
     AgentRow,
     Health,
@@ -147,6 +149,9 @@ def diagnosed(state: ScreenState) -> ScreenState:
         title="payments crash",
         version=3,
         hypotheses=("payments crash 0.97", "orders errors 0.02", "postgres slow 0.01"),
+        suspect="payments",
+        cause_status="suspected",
+        cause="payments crashed",
     )
     return _step(
         replace(state, incident=incident),
@@ -166,6 +171,7 @@ def proposed(state: ScreenState, *, ask: bool = False) -> ScreenState:
         status="proposed",
         version=4,
         plan="restart payments (pid 4104, release 1.0.0)",
+        target="payments",
         plan_digest=PLAN,
         risk="low",
         blast_radius=("payments", "orders", "gateway"),
@@ -222,7 +228,12 @@ def certified(state: ScreenState) -> ScreenState:
 def acted(state: ScreenState) -> ScreenState:
     """Return the state after the actuator has executed the plan."""
     assert state.incident is not None
-    incident = replace(state.incident, status="acted", version=state.incident.version + 1)
+    incident = replace(
+        state.incident,
+        status="acted",
+        version=state.incident.version + 1,
+        undo=(FixStep("undo the restart"),),
+    )
     return _step(
         replace(state, incident=incident), ("acted", "actuator", "step 0 done, now pid 4242")
     )
@@ -323,16 +334,44 @@ def _batch(number: int, at_ms: int, *operations: str) -> LedgerRow:
     return LedgerRow(number, 3, at_ms, operations or ("slo-probe: probed",), f"{number:012x}")
 
 
+def _entry(at_ms: int, number: int, kind: str, who: str, text: str) -> TimelineEntry:
+    entry = TimelineEntry(at_ms, number, kind, who, text)
+    match kind:
+        case "diagnosed":
+            return replace(entry, title="payments crash 0.97")
+        case "proposed":
+            return replace(entry, title="restart payments")
+        case "assessed" | "closed":
+            return replace(entry, outcome=text.partition(":")[0])
+    return entry
+
+
+def with_brief(row: IncidentRow) -> IncidentRow:
+    """Return ``row`` with a brief that repeats its columns."""
+    brief = IncidentBrief(
+        headline=row.title,
+        state=state_label(row.shown_status),
+        cause=f"{row.cause_status}: {row.cause}" if row.cause else "",
+        fix=(FixStep(row.plan),) if row.plan else (),
+        risk=f"{row.risk}; affects {', '.join(row.blast_radius)}" if row.plan else "",
+        votes=f"{row.accepts} for, {row.rejects} against, {row.threshold} needed"
+        if row.plan
+        else "",
+    )
+    return replace(row, brief=brief)
+
+
 def _step(state: ScreenState, *entries: tuple[str, str, str]) -> ScreenState:
     """Return ``state`` 400 ms later, with ``entries`` in its timeline and in one ledger batch."""
     assert state.swarm is not None
     at_ms = state.at_ms + 400
     number = state.swarm.executed + 1
-    rows = tuple(TimelineEntry(at_ms, number, kind, who, text) for kind, who, text in entries)
+    rows = tuple(_entry(at_ms, number, *it) for it in entries)
     batch = _batch(number, at_ms, *(f"{who}: {kind}" for kind, who, _ in entries))
     return replace(
         state,
         at_ms=at_ms,
+        incident=state.incident and with_brief(state.incident),
         swarm=replace(state.swarm, executed=number),
         agents={key: replace(row, executed=number) for key, row in state.agents.items()},
         timeline=(*state.timeline, *rows),

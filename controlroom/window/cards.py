@@ -7,13 +7,14 @@ import textwrap
 from typing import NamedTuple
 
 from controlroom.shared.incidents import brief_of
-from controlroom.shared.row_accessors import cause_text, plan_title
+from controlroom.shared.row_accessors import plan_title
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.scene.failing_path import PathHop, cause_word, failing_path
 from controlroom.window.scene.incident_timing import RESOLVED_SHOWN_S
 from controlroom.window.scene.map_objects import kind_and_name
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
+from engine.core.quantities import format_time_span
 from engine.stream.briefs import SEVERITY_NAMES
 from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import duration_label, state_label
@@ -111,14 +112,14 @@ def incident_card(state: ScreenState) -> Card:
     if row is None:
         return Card("INCIDENT", (*_no_incident_rows(state), *_slo(state)))
     if _status(row)[1] == OK and 0 < row.closed_ms < state.at_ms - 1_000 * RESOLVED_SHOWN_S:
-        last = (*_labelled("last", headline_of(row), 3), status_row(row, state))
+        last = (*_labelled("last", brief_of(row).headline, 3), status_row(row, state))
         return Card("INCIDENT", (*_no_incident_rows(state), *_slo(state), *last))
     rows: list[Row] = [
         *headline_rows(row),
         status_row(row, state),
         *_slo(state),
     ]
-    if cause := cause_sentence(row):
+    if cause := brief_of(row).cause:
         rows += _labelled("cause", cause, 4)
     rows += path_rows(row, state)
     if row.blamed_changes and row.what_changed:
@@ -174,26 +175,20 @@ def _hop_name(hop: PathHop, state: ScreenState) -> str:
     return (", " if hop.is_failing else " or ").join(names)
 
 
-def headline_of(row: IncidentRow) -> str:
-    """Return the incident's headline, or its title if an older engine sends no headline."""
-    return row.brief.headline if row.brief is not None else row.title
-
-
 def headline_rows(row: IncidentRow) -> list[Row]:
     """Return the incident's headline, in large type unless that takes more than three lines."""
-    lines = _wrap(headline_of(row), 4, HEADLINE_CHARS)
-    return [text(it, large=True) for it in lines] if len(lines) <= 3 else wrapped(headline_of(row))
+    lines = _wrap(brief_of(row).headline, 4, HEADLINE_CHARS)
+    return (
+        [text(it, large=True) for it in lines]
+        if len(lines) <= 3
+        else wrapped(brief_of(row).headline)
+    )
 
 
 def incident_label(row: IncidentRow) -> str:
     """Return ``INCIDENT``, preceded by the incident's severity if it is known."""
-    severity = SEVERITY_NAMES.get(row.brief.severity if row.brief is not None else 0, "")
+    severity = SEVERITY_NAMES.get(brief_of(row).severity, "")
     return f"{severity} INCIDENT".lstrip()
-
-
-def cause_sentence(row: IncidentRow) -> str:
-    """Return the incident's cause and how certain it is, or an empty string if there is none."""
-    return row.brief.cause if row.brief is not None else cause_text(row)
 
 
 def _no_incident_rows(state: ScreenState) -> list[Row]:
@@ -255,7 +250,7 @@ def _users(state: ScreenState) -> list[Row]:
         return []
     look = HEALTH[users.health]
     lasts = (
-        f"for {_format_duration(max(0, state.at_ms - users.since_ms))}" if users.since_ms else ""
+        f"for {format_time_span(max(0, state.at_ms - users.since_ms))}" if users.since_ms else ""
     )
     said = CardText(
         (CardSpan("users ", DIM), CardSpan(f"{look.glyph} {cut(users.word, 36)}", look.colour)),
@@ -394,13 +389,6 @@ def notice_rows(state: ScreenState, wide: int = 64, approval: str = "") -> tuple
     for warning in list(state.warnings.values())[:2]:
         rows += wrapped(f"! warning: {warning.statement}", WARN, 3, wide)
     return tuple(rows)
-
-
-def _format_duration(milliseconds: int) -> str:
-    minutes, rest = divmod(max(0, milliseconds) // 1000, 60)
-    if not minutes:
-        return f"{rest} s"
-    return f"{minutes} min {rest:02} s" if minutes < 60 else f"{minutes // 60} h {minutes % 60} min"
 
 
 def card_text(card: Card) -> str:

@@ -25,12 +25,12 @@ from engine.core.process.exit_record import read_all_exits
 from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.core.process.release import version_running
 from engine.core.process.supervisor import read_states
+from engine.core.quantities import format_duration
 from engine.core.types import DropReason
 from engine.incidents.postmortem.escaping import plain
 from engine.notify.engine_status import FAILING_CHANNEL, FAILING_HANDOVER
 from engine.server.actuator.actuator_status import wait_for_actuator
 from engine.server.views.notifier_client import NOTIFIER_SILENT, notify_settings_of
-from engine.stream import legacy_rows
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ScreenState, ServiceRow, SourceRow
@@ -94,11 +94,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from (_service(row) for row in state.services.values())
     yield from outage_findings(state, now_ms)
     paths = DataPaths(root)
-    match state.swarm and state.swarm.ledger_fault:
-        case (why, remedy):
-            yield DoctorFinding("ledger", DoctorStatus.MISSING, why, remedy)
-        case _:  # An engine of an earlier release has only a notice.
-            yield from ledger_faults(state.notices)
+    yield from ledger_faults(state)
     yield from _swarm(state)
     yield from (_with_release(it, paths, state) for it in _actuator(paths))
     yield from isolation_findings(paths)
@@ -159,7 +155,6 @@ def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
     hint = (
         f"if the name belongs to one of your services: {COMMAND} fleet alias SERVICE NAME"
         if row.drop_reason == DropReason.UNKNOWN_SERVICE
-        or (row.drop_reason is None and legacy_rows.has_unknown_service(row))
         else ""
     )
     return DoctorFinding(
@@ -175,10 +170,7 @@ def _unparsed_lines(row: SourceRow) -> DoctorFinding:
 
 
 def _ago(ms: int) -> str:
-    seconds = max(0, ms) // 1_000
-    if seconds < 10:
-        return "now"
-    return f"{seconds} s ago" if seconds < 120 else f"{seconds // 60} min ago"
+    return "now" if ms < 10_000 else f"{format_duration(ms)} ago"
 
 
 def _service(row: ServiceRow) -> DoctorFinding:

@@ -7,6 +7,7 @@ import msgspec
 
 from engine.core.codec import digest_of, encode
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.core.truncate import CUT, shorten_statement, truncate_middle
 from engine.notify.engine_status import (
     TRACE,
@@ -20,7 +21,7 @@ from engine.notify.engine_status import (
 from engine.stream.briefs import SEVERITY_NAMES
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
-from engine.summary.formatting import capitalize_first, format_time_span
+from engine.summary.formatting import capitalize_first
 
 MAX_TEXT_CHARACTERS = 300
 """Maximum length of one piece of external text."""
@@ -323,11 +324,3 @@ def recovery_facts(message: NotificationMessage, zone: tzinfo | None) -> list[No
             "Users", f"{since}; the incident stays open until all agents confirm the recovery"
         )
     ]
-
-
-def format_seconds(seconds: int) -> str:
-    """Format a duration as ``40 s``, ``12 min`` or ``3 h 5 min``."""
-    if seconds < 120:
-        return f"{max(0, seconds)} s"
-    minutes = seconds // 60
-    return f"{minutes} min" if minutes < 120 else f"{minutes // 60} h {minutes % 60} min"

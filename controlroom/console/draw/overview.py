@@ -20,13 +20,12 @@ from controlroom.console.draw.text import (
     fit_to_width,
     header_line,
     health_span,
-    milliseconds,
     percent,
     table_line,
     wrap_exact,
 )
 from controlroom.shared.incidents import brief_of, name_of, open_incidents
-from controlroom.shared.row_accessors import suspect_of
+from engine.core.quantities import format_milliseconds
 from engine.stream.incident_status import duration_label
 from engine.stream.mutes import describe_mute, labelled_mute
 from engine.stream.service_status import host_health, service_traffic
@@ -76,7 +75,7 @@ def service_lines(
     state: ScreenState, width: int, visible: range | None = None
 ) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table of services. Rows outside ``visible`` are placeholders, to save CPU time."""
-    suspects = {suspect_of(row) for row in open_incidents(state)} & state.services.keys()
+    suspects = {row.suspect for row in open_incidents(state)} & state.services.keys()
     has_notes = bool(suspects) or any(it.note or it.worked_on for it in state.services.values())
     columns = _service_columns(state, width, has_notes)
     lines = [
@@ -112,7 +111,7 @@ def _service_line(
         "errors": _NOTHING
         if errors is None
         else TextSpan(percent(errors), error_role if errors else TextRole.DIM),
-        "latency": TextSpan(milliseconds(latency_ms)) if latency_ms else _NOTHING,
+        "latency": TextSpan(format_milliseconds(latency_ms)) if latency_ms else _NOTHING,
         "node": TextSpan(clean(row.place) or ENGINE, TextRole.DIM),
         "status": TextSpan(f"◆ {note or 'likely cause'}", TextRole.BROKEN)
         if is_suspect

@@ -8,12 +8,12 @@ from engine.checks.work import JOB_CHECK_IDS
 from engine.consensus.cluster.finding_refs import SITE_SUBJECT_PREFIX, is_site_subject
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
+from engine.core.quantities import format_time_span
 from engine.incidents.postmortem.blocks import Block, Paragraph, TableBlock
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.wording import why
 from engine.summary.findings import is_symptom, sites_with_error_page
 from engine.summary.formatting import (
-    anomalies_of,
     capitalize_first,
     describe_losses,
     describe_no_impact,
@@ -24,7 +24,6 @@ from engine.summary.formatting import (
     describe_what_fails,
     down_site_names,
     format_impact_share,
-    format_time_span,
     name_sites,
     service_names,
 )
@@ -100,7 +99,7 @@ def _symptom(account: IncidentSummary) -> str:
         return capitalize_first(
             describe_what_fails(account.felt, over=account.is_over), service_names(account)
         )
-    seen = next((it.current for it in anomalies_of(account)), "") or describe_problem(account)
+    seen = next((it.current for it in account.anomalies), "") or describe_problem(account)
     return capitalize_first(seen, service_names(account))
 
 

@@ -13,6 +13,7 @@ from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.recovery_status import RecoveryStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.installation import COMMAND
+from engine.core.quantities import format_time_span
 from engine.core.types import AssessmentVerdict
 from engine.incidents.views.blockers import UNDER_WAY, blocking_reason
 from engine.incidents.views.change_facts import change_to_undo, undo_step
@@ -21,7 +22,6 @@ from engine.incidents.views.operation_text import actions_in_words
 from engine.incidents.views.plan_details import PlanDetails
 from engine.notify.engine_status import EscalationAlarm
 from engine.notify.message import to_plain_line
-from engine.stream import legacy_rows
 from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.changes import with_short_paths
 from engine.stream.incident_status import state_label
@@ -43,7 +43,6 @@ from engine.summary.formatting import (
     describe_response,
     describe_site_outage,
     follow_up_task,
-    format_time_span,
     format_user_share,
     is_observed_crash,
     service_names,
@@ -369,5 +368,5 @@ def _notes(timeline: Sequence[TimelineEntry]) -> Iterator[IncidentNote]:
     for it in timeline:
         if it.kind == "noted":
             yield IncidentNote(it.at_ms, it.who, it.text)
-        elif it.kind == "remarked":
-            yield IncidentNote(it.at_ms, *(it.note or legacy_rows.author_and_note(it)))
+        elif it.note is not None:
+            yield IncidentNote(it.at_ms, *it.note)
