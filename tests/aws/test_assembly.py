@@ -1,6 +1,7 @@
 """The cloud assemblies synthesise without findings and can be deployed one after another."""
 
 import json
+import tomllib
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -27,6 +28,18 @@ def assembly(request: pytest.FixtureRequest) -> Path:
 
 def test_no_rule_is_violated(assembly: Path) -> None:
     assert read_rule_violations(assembly) == []
+
+
+def test_the_api_has_the_routes_of_the_released_manual(assembly: Path) -> None:
+    manual = Path(__file__).parents[1] / "hygiene" / "released_manual.toml"
+    routes = {
+        resource["Properties"]["RouteKey"]
+        for template in templates(assembly).values()
+        for resource in template["Resources"].values()
+        if resource["Type"] == "AWS::ApiGatewayV2::Route"
+    }
+
+    assert set(tomllib.loads(manual.read_text())["routes"]["aws"]) <= routes
 
 
 def test_synthesis_needs_no_account_lookups(assembly: Path) -> None:

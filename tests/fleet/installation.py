@@ -19,6 +19,7 @@ HOME = "/srv/ops"
 CODE, CONFIG = f"{HOME}/code", f"{HOME}/kept.toml"
 DATA = f"{HOME}/.local/state/incident-commander/kept"
 UNIT = "incident-commander-kept.service"
+STORED_VENV = "/srv/venv"
 WITHIN_S = 240
 SETTINGS = """name = "kept"
 automation.low = "auto"
@@ -47,11 +48,20 @@ class Installation:
 
     def __init__(self, machine: SystemdMachine, shared: Path) -> None:
         self.machine, self.shared = machine, shared
+        self.python = sys.executable
 
     def shell(self, script: str, home: str = HOME) -> str:
         """Run a script as root. In it, ``ic`` is the installed program."""
-        program = f'ic() {{ {sys.executable} {CODE}/main.py "$@"; }}'
+        program = f'ic() {{ {self.python} {CODE}/main.py "$@"; }}'
         return self.machine.run("env", f"HOME={home}", "sh", "-ec", f"{program}\n{script}")
+
+    def use_stored_python_path(self) -> None:
+        """Put this Python at the path that the stored units name, where every user can start it."""
+        prefixes = Path(sys.prefix).resolve(), Path(sys.base_prefix).resolve()
+        parents = {str(parent) for prefix in prefixes for parent in prefix.parents}
+        self.machine.run("chmod", "o+x", *parents)  # Only in the machine's copy of the files.
+        self.machine.run("ln", "--symbolic", str(prefixes[0]), STORED_VENV)
+        self.python = f"{STORED_VENV}/bin/python"
 
     def unpack(self, commit: str = "") -> None:
         """Replace the program's files with those of ``commit``, by default of the working tree."""
