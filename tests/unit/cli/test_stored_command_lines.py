@@ -10,6 +10,7 @@ import main
 from engine.config.loader import read_settings
 from engine.config.services import read_fleet
 from engine.consensus.cluster.policy import read_rules
+from engine.migrations.command_lines import current_arguments
 from incident_commander import read_incidents
 from tests.stored_installations import RELEASES, command_lines, embedded_settings, stored_files
 
@@ -35,7 +36,7 @@ WITH_UNITS = RELEASES[1:]
 
 def parse(words: list[str]) -> argparse.Namespace:
     """Parse a command line as the program does when a unit or a container starts it."""
-    return main.make_parser(None).parse_args(words)
+    return main.make_parser().parse_args(current_arguments(words))
 
 
 def meaning(words: list[str]) -> dict[str, Any]:
