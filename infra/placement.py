@@ -11,7 +11,12 @@ from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.cluster.quorum import quorum_of
 from engine.core.types import AgentId
 
-__all__ = ["Placement", "ResourceSizes", "fargate_memory_mib", "place_agents", "zones_to_survive"]
+__all__ = [
+    "Placement",
+    "ResourceSizes",
+    "fargate_memory_mib",
+    "place_agents",
+]
 
 
 @dataclass(frozen=True)
@@ -32,10 +37,6 @@ class Placement:
     def survives_zone_loss(self) -> bool:
         """Whether the swarm keeps a quorum after losing any one zone."""
         return self.spare_after_zone_loss >= 0
-
-    def agents_in(self, zone: str) -> list[AgentId]:
-        """Return the agents that run in ``zone``."""
-        return [agent for agent, place in self.zone_of.items() if place == zone]
 
 
 def place_agents(agents: int, traitors: int, zones: tuple[str, ...]) -> Placement:
@@ -58,18 +59,6 @@ def place_agents(agents: int, traitors: int, zones: tuple[str, ...]) -> Placemen
     }
     fullest = -(-agents // len(zones))
     return Placement(zone_of, quorum, agents - fullest - quorum)
-
-
-def zones_to_survive(agents: int, traitors: int) -> int:
-    """Return the minimum number of zones with which the swarm survives the loss of one.
-
-    Raises:
-        ValueError: These numbers have no safe and live quorum, or the quorum needs every agent.
-    """
-    spare = agents - quorum_of(agents, traitors)
-    if spare < 1:
-        raise ValueError(f"n = {agents}, f = {traitors}: every agent is needed for a quorum")
-    return -(-agents // spare)
 
 
 @dataclass(frozen=True)

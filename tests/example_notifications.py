@@ -41,6 +41,7 @@ from engine.notify.message import NotificationMessage, lines_of
 from engine.notify.pages import phone_lines
 from engine.stream.state import ScreenState, SloRow
 from engine.summary.impact import ImpactTracker
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
@@ -67,7 +68,7 @@ class ExampleIncident:
     def __init__(self, rules: Rules | None = None) -> None:
         """Start with a healthy fleet."""
         self.harness = ClusterHarness(rules) if rules is not None else ClusterHarness()
-        self.window = SlidingWindow(MANIFEST, awaits_all=False)
+        self.window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
         self.feelings = ImpactTracker()
         self.board = NotificationGrouper()
 

@@ -15,6 +15,7 @@ from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objectiv
 from engine.core.types import Anomaly, ServiceName
 from engine.diagnosis.service_ranking import rank
 from engine.telemetry.buffer import TelemetryBuffer, buffer_time_range
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.recorder import export_recording
 from engine.telemetry.recording import known_at_s
@@ -39,7 +40,7 @@ class LivedRun:
     def __init__(self, folder: Path) -> None:
         self._tape = TelemetryBuffer(folder / "tape.sqlite", is_rehearsal=False)
         self._folder = folder
-        self.window = create_window(FLEET, awaits_all=False)
+        self.window = create_window(FLEET, cadence=UNDECLARED)
         sinks = Sinks(self._see, self._tape.take, self.window.remember)
         self._hearing = Ingest({}, FLEET, sinks)
         self.now_s = self._loud_s = BEGIN_S

@@ -9,6 +9,8 @@ import random
 from collections.abc import Callable, Iterator
 from functools import partial
 
+from engine.telemetry.cadence import UNDECLARED
+
 Cases = Iterator[tuple[str, Callable[[], float]]]
 SEEDS = 24
 TROUBLES = {"way": "store", "hot": "pay", "slow": "pay", "failing": "pay", "mute": "shop"}
@@ -243,7 +245,7 @@ def shop_faults(*, counts_calls: bool = True) -> Cases:
         chance, stream, window = (
             random.Random(f"worth:{seed}"),
             SimulatedShop(seed=seed),
-            Seeing(SHOP, awaits_all=counts_calls),
+            Seeing(SHOP, cadence=None if counts_calls else UNDECLARED),
         )
         stream.live(30, window)
         is_calm = not rank(window, SHOP, stream.now_ms).hypotheses

@@ -64,13 +64,6 @@ class Collector(CounterScraper):
         fleet = ServiceNames.of(manifest.service)
         self._templates = {name: TemplateCounter(fleet, name, on_line) for name in self._tails}
 
-    @property
-    def log_lines_dropped(self) -> int:
-        """Number of log lines that were too long, unparsable, over the template limit, or lost."""
-        return sum(tail.dropped for tail in self._tails.values()) + sum(
-            counter.unreadable + counter.overflowed for counter in self._templates.values()
-        )
-
     def _requests(
         self, session: aiohttp.ClientSession, round_number: int
     ) -> Iterator[Coroutine[None, None, None]]:

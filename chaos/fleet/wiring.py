@@ -3,14 +3,12 @@
 import secrets
 import socket
 from collections.abc import Collection
-from functools import partial
 from pathlib import Path
 
 import msgspec
 
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
 from engine.core.codec import Malformed
-from engine.core.io.files import PRIVATE, replace_file
 
 LOOPBACK = "127.0.0.1"
 DATABASE = "shop"
@@ -135,7 +133,3 @@ def read_wiring(path: Path) -> Wiring:
         ) from None
     except msgspec.DecodeError as error:
         raise Malformed(f"{path}: {error}; restart the fleet") from None
-
-
-write_secret = partial(replace_file, mode=PRIVATE)
-"""``replace_file`` with private permissions, kept under this name for compatibility."""

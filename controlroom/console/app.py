@@ -480,7 +480,7 @@ class ConsoleApp(App[ExitChoice]):
         screen = self.screen
         text = ""
         if isinstance(screen, STORE_SCREENS):
-            text = screen.chosen_text(self.store.shown)
+            text = screen.chosen_text()
         if text:
             self.copy_to_clipboard(text)
             lines = text.count("\n") + 1
@@ -490,7 +490,7 @@ class ConsoleApp(App[ExitChoice]):
         """Show the full text of the selected item in a dialog."""
         screen = self.screen
         if isinstance(screen, STORE_SCREENS):
-            text = screen.chosen_text(self.store.shown)
+            text = screen.chosen_text()
             if text:
                 self.push_screen(Details(message.panel.title, text))
 

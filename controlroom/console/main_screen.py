@@ -210,7 +210,7 @@ class MainScreen(Screen[None]):
         always = [hints.pop(name) for name in ALWAYS_HINTED if name in hints]
         self._hints.show([hint_line(list(hints.values()), always, width)])
 
-    def chosen_text(self, state: ScreenState) -> str:
+    def chosen_text(self) -> str:
         """Return the full text of the visible view's selected item."""
         return self.view.chosen_text()
 

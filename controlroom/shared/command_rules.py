@@ -12,11 +12,6 @@ def can_approve(state: ScreenState) -> bool:
     return state.incident is not None and awaits_approval(state.incident)
 
 
-def other_awaiting_approval(state: ScreenState) -> str:
-    """Return the key of another open incident that awaits approval, or an empty string."""
-    return next((key for key, row in sorted(state.beside.items()) if awaits_approval(row)), "")
-
-
 def awaits_approval(incident: IncidentRow) -> bool:
     """Check whether ``incident`` has a plan that an operator can approve."""
     return (

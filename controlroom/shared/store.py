@@ -149,13 +149,6 @@ class ScreenStore:
         self._views.append((state, self._chosen, view))
         return view
 
-    def look_at_next(self) -> None:
-        """Select the next open incident, wrapping around after the last one."""
-        shown = self.live.incident
-        keys: list[str] = sorted([*self.live.beside, *([shown.key] if shown is not None else [])])
-        if shown is not None and len(keys) > 1:
-            self.look_at(keys[(keys.index(shown.key) + 1) % len(keys)])
-
     def look_at(self, key: str) -> None:
         """Select the open incident with the given key for display.
 

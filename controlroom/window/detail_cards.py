@@ -35,7 +35,6 @@ from controlroom.window.scene.palette import (
     ROLES,
     WARN,
 )
-from controlroom.window.scene.picking import PickedObject
 from controlroom.window.timeline import TimedMessage
 from engine.stream.changes import with_short_paths
 from engine.stream.labels import author_label, event_label, phase_label
@@ -409,8 +408,3 @@ def _section(title: str, texts: Sequence[str]) -> list[Row]:
     if len(texts) > _MAX_SECTION_ITEMS:
         rows.append(text(f"and {len(texts) - _MAX_SECTION_ITEMS} more", DIM))
     return [heading(title), *rows] if rows else []
-
-
-def tooltip_text(picked: PickedObject | None) -> str:
-    """Return the tooltip text for the object under the pointer."""
-    return picked.id.partition(":")[2] or picked.id if picked is not None else ""

@@ -9,7 +9,6 @@ from engine.telemetry.sliding_window import SlidingWindow
 def create_window(
     manifest: Manifest,
     *,
-    awaits_all: bool = True,
     cadence: Cadence | None = None,
     is_rehearsal: bool = False,
 ) -> SlidingWindow:
@@ -19,8 +18,6 @@ def create_window(
     """
     calls = [(call.caller, call.callee) for call in manifest.call]
     watch = LiveDetector([spec.name for spec in manifest.service], calls)
-    window = SlidingWindow(
-        manifest, awaits_all=awaits_all, cadence=cadence, is_rehearsal=is_rehearsal, watch=watch
-    )
+    window = SlidingWindow(manifest, cadence=cadence, is_rehearsal=is_rehearsal, watch=watch)
     watch.read_along(window.history)
     return window

@@ -377,7 +377,7 @@ class AgentPlanner:
         """Yield the cause that direct evidence confirms, in any status of the incident."""
         if incident.status is IncidentStatus.CLAIMED:
             return
-        cause = self._findings.identified_cause(incident, now.unix_ms)
+        cause = self._findings.identified_cause(incident)
         known = self._council.causes.get(incident.key)
         if cause is None or (known is not None and known.reports.get(self.agent) == cause):
             return

@@ -129,10 +129,6 @@ class ProposalHandler:
         if self._once(OBSTACLE, incident.key, *value):
             yield AttributeReported(incident.key, OBSTACLE, value)
 
-    def guarded_plan(self, incident: IncidentLifecycleState, now: Now) -> RemediationPlan | None:
-        """Return a plan of guarded actions that the readings justify, or None."""
-        return guarded.plan(self._view(incident, now))
-
     def awaits_readings(self, incident: IncidentLifecycleState, now: Now) -> bool:
         """Check whether this agent's next step is to wait for readings."""
         wait = self.choose(incident, now).wait
@@ -141,10 +137,6 @@ class ProposalHandler:
     def is_for_people(self, incident: IncidentLifecycleState, now: Now) -> bool:
         """Check whether this agent's next step is to escalate."""
         return self.choose(incident, now).needs_operator
-
-    def cause_needs_operator(self, incident: IncidentLifecycleState, now: Now) -> bool:
-        """Check whether a finding explains the incident, and this agent's next step is to escalate."""
-        return self._view(incident, now).cause is not None and self.is_for_people(incident, now)
 
     def propose(
         self, incident: IncidentLifecycleState, now: Now, choice: FixChoice | None = None

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from engine.consensus.messages import Batch
 from engine.core.codec import make_digester
-from engine.core.types import Digest, LedgerEntry
+from engine.core.types import Digest
 
 _link = make_digester("chain")
 
@@ -32,9 +32,3 @@ def chain_link(previous: bytes, sequence_number: int, digest: bytes) -> Digest:
     ``previous`` is the hash so far, and ``digest`` is the hash of the entry's batch of submissions.
     """
     return _link(previous, sequence_number.to_bytes(8, "big"), digest)
-
-
-def chain_after(previous: bytes, entry: LedgerEntry, cluster: bytes, epoch: int) -> Digest:
-    """Return the ledger's running hash after ``entry``, given the hash before that entry."""
-    digest = batch_digest(cluster, epoch, entry.batch)
-    return chain_link(previous, entry.sequence_number, digest)

@@ -164,7 +164,6 @@ class OrderedReply(ConsensusMessage, frozen=True, tag="ordered"):
         return 0, self.sequence_number, b""
 
 
-SlotVote = PrePrepare | Prepare | Commit
 AnyMessage = (
     PrePrepare
     | Prepare

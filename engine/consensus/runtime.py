@@ -121,7 +121,6 @@ class ReplicaRuntime:
         self._clock = clock
         self._inbox: Inbox[MessageSource] = Inbox()
         self._awake = asyncio.Event()
-        self._more = asyncio.Event()
         self._server = EntryServer(agent, bus, store)
         self._room = DiskSpaceGuard(votes.folder)
         self.on_execute: OnExecute = lambda _entry: None
@@ -227,10 +226,6 @@ class ReplicaRuntime:
     def dropped(self) -> int:
         """Number of messages dropped because a source's queue was full."""
         return self._inbox.dropped + self._replica.dropped
-
-    async def executed_more(self) -> None:
-        """Wait until the next entry is executed."""
-        await self._more.wait()
 
     def submit(self, signed: bytes) -> None:
         """Queue a signed, encoded submission, as if its author had published it on the bus."""
@@ -413,10 +408,8 @@ class ReplicaRuntime:
             await self._room.write(partial(self._store.append, entries, received_ns))
 
     async def _tell(self, effect: Execute) -> None:
-        """Announce a newly stored ledger entry to the callback, to waiting tasks and to non-voting followers."""
+        """Announce a newly stored ledger entry to the callback and to non-voting followers."""
         self.on_execute(effect.entry)
-        self._more.set()
-        self._more = asyncio.Event()
         announced = encode(EntryAnnouncement(effect.entry, effect.chain))
         await self._bus.publish(f"ledger.{self._agent}", announced)
 

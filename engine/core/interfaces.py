@@ -14,9 +14,8 @@ Handler = Callable[[str, bytes], None]
 class Bus(Protocol):
     """An untrusted message transport between processes, with no delivery guarantee.
 
-    Tests and simulations use ``engine.consensus.bus.memory``, and everything else uses NATS
-    (``engine.consensus.bus.nats``). Subjects are dot-separated tokens. In a subscription, ``*`` matches one
-    token.
+    The implementation uses NATS (``engine.consensus.bus.nats``). Subjects are dot-separated tokens.
+    In a subscription, ``*`` matches one token.
     """
 
     async def publish(self, subject: str, payload: bytes) -> None:

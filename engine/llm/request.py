@@ -130,6 +130,3 @@ class LlmProgress(msgspec.Struct, frozen=True, tag="progress"):
     """A progress message for the waiting client."""
 
     words: str
-
-
-LlmWorkerMessage = LlmAnswer | LlmFailure | LlmProgress

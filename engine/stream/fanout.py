@@ -14,7 +14,7 @@ from engine.stream.client import ConnectedClient
 from engine.stream.frames import status_frame
 from engine.stream.pace import PaceDecision
 from engine.stream.publication import HEARTBEAT_S, NO_STATE, Cursor, Publication
-from engine.stream.sending import SEND_BATCH, SequentialSender
+from engine.stream.sending import SEND_BATCH, send_frame
 from engine.stream.wire import RATE_CLASSES, RateStatus
 
 YIELD_AFTER_S = 0.002
@@ -63,7 +63,6 @@ class FanOut:
         self._looked_s: dict[int, float] = dict.fromkeys(RATE_CLASSES, 0.0)
         self._wake = asyncio.Event()
         self._lags: deque[float] = deque(maxlen=512)
-        self._sending = SequentialSender()
         self.pass_us = 0.0
         """CPU time per client in the last pass, in microseconds."""
 
@@ -222,7 +221,7 @@ class FanOut:
         if self._publication.is_current(base, first.lanes):
             return left
         frame, after = self._publication.bundle(first.form, first.lanes, base)
-        taken = self._sending.send([client.descriptor for client in ready], frame)
+        taken = send_frame([client.descriptor for client in ready], frame)
         for client in ready:
             client.cursor = after
         if taken.count(len(frame)) < len(ready):

@@ -1,7 +1,6 @@
 """Recordings for replay in a UI client: timestamped states and messages, as from a live engine."""
 
 from collections.abc import Callable
-from pathlib import Path
 from typing import Protocol
 
 import msgspec
@@ -50,8 +49,3 @@ class StreamRecording(msgspec.Struct, frozen=True):
 
 Progress = Callable[[str], None]
 """Callback that receives progress messages while files are read."""
-ReadRecording = Callable[[Path, Progress], StreamRecording]
-"""Callback that reads the recording of a ledger. ``main.py`` passes it to the UI clients.
-
-It raises ``engine.core.codec.Malformed`` with a one-line message that names the file, the location and the fix.
-"""

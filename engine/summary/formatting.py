@@ -252,11 +252,6 @@ def describe_what_fails(felt: UserImpact, *, over: bool) -> str:
     return describe_failure(felt.subject, over=over)
 
 
-def slo_subject_name(subject: str) -> str:
-    """Return the display name of the feature that the SLO covers, or "requests" if it has none."""
-    return "requests" if subject == EXTERNAL_CALLER else subject
-
-
 def request_name(subject: str) -> str:
     """Name the requests that the SLO covers: ``checkout requests``, or ``user requests``."""
     return f"{'user' if subject in (EXTERNAL_CALLER, '') else subject} requests"

@@ -37,7 +37,6 @@ MIN_BASELINE_MS = 20_000
 BEFORE_SPAN_MS = 10_000
 AFTER_SPAN_MS = 8_000
 RECENT_SPAN_MS, MIN_RECENT_REQUESTS = 3_000, 5
-NO_SERVICES: frozenset[ServiceName] = frozenset()
 
 
 class Leftovers(NamedTuple):

@@ -35,7 +35,7 @@ from engine.core.lifecycle import (
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecaster
 from engine.core.types import ServiceName, SignalKind
 from engine.telemetry.active_anomalies import AnomalySource
-from engine.telemetry.cadence import Cadence, cadence_of
+from engine.telemetry.cadence import EVERY_SECOND, Cadence
 from engine.telemetry.change_reports import ChangeReports
 from engine.telemetry.check_results import CheckResults
 from engine.telemetry.cpu_starvation import CpuStarvation
@@ -129,16 +129,14 @@ class SlidingWindow:
         self,
         manifest: Manifest,
         *,
-        awaits_all: bool = True,
         watch: AnomalySource | None = None,
         cadence: Cadence | None = None,
         is_rehearsal: bool = False,
     ) -> None:
         """Create an empty sliding window for the telemetry of the services in ``manifest``.
 
-        ``cadence`` has the intervals that the sources declare. Without it, the released argument
-        ``awaits_all`` selects the demo shop (true) or a user's fleet. An anomaly detector can be
-        attached (``watch``).
+        ``cadence`` has the intervals that the sources declare. Without it, the window has
+        the demo shop's cadence and is a rehearsal. An anomaly detector can be attached (``watch``).
         """
         self.watch = watch
         """Anomaly detector for metrics, spans and log lines, or None if its results are not needed."""
@@ -179,9 +177,8 @@ class SlidingWindow:
         )
         self._newcomers: dict[ServiceName, UnlistedService] = {}
         self._first_ms: int | None = None
-        is_demo = awaits_all and cadence is None
-        self.cadence = cadence or cadence_of(is_demo=is_demo)
-        self.is_rehearsal = is_rehearsal or is_demo
+        self.cadence = EVERY_SECOND if cadence is None else cadence
+        self.is_rehearsal = is_rehearsal or cadence is None
         """Whether the fleet is the demo shop, into which drills inject the same faults again and again."""
         self._misses: deque[MissedScrape] = deque(maxlen=MAX_MISSES)
         self._doubted: dict[str, int] = {}
@@ -207,17 +204,8 @@ class SlidingWindow:
         """The recent changes to services, with their readings and the services' states."""
         self.own_time = CpuStarvation()
         """Tracks whether this agent was starved of CPU."""
-        self.provenance = self.hearsay = Provenance()
-        """Tracks which recent data came through the relay. ``hearsay`` is its former name."""
-
-    @property
-    def awaits_all(self) -> bool:
-        """Whether all sources declare their cadence. This is a released name; use ``cadence``."""
-        return all(self.cadence)
-
-    @awaits_all.setter
-    def awaits_all(self, is_demo: bool) -> None:
-        self.cadence, self.is_rehearsal = cadence_of(is_demo=is_demo), is_demo
+        self.provenance = Provenance()
+        """Tracks which recent data came through the relay."""
 
     def follow(self, manifest: Manifest) -> None:
         """Switch to a new manifest, keeping the data of the services that remain."""

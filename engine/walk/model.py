@@ -338,10 +338,6 @@ class System(Protocol):
         """Return what a service has logged in the last minutes, in the order of each log."""
         ...
 
-    def test_configuration(self, service: str) -> Sequence[str]:
-        """Return the output of the server's own configuration test, if it has one and that fails."""
-        ...
-
     def configuration_test(self, service: str) -> ConfigurationTest | None:
         """Run the server's own configuration test in a sandbox, if it has one."""
         ...
@@ -440,8 +436,4 @@ class System(Protocol):
 
     def visitor_firewall(self, site: Site) -> FirewallTest:
         """Test whether the firewall admits the visitors of a site."""
-        ...
-
-    def inbound_firewall(self, site: Site) -> Cause | None:
-        """Return the firewall rule that keeps visitors from a site, as a cause."""
         ...

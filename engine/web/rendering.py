@@ -35,7 +35,7 @@ from engine.web.chart import render_curve_svg
 from engine.web.curve import UNKNOWN
 from engine.web.exchange import Page
 from engine.web.incident_page import RELOAD_S, IncidentView, PageExtras, incident_page
-from engine.web.layout import card, code, items, render_page, text, timed
+from engine.web.layout import card, code, items, text, timed
 from engine.web.page_data import IncidentPageData
 
 REFRESH_INTERVAL_S = RELOAD_S
@@ -57,21 +57,6 @@ class PageViewer(NamedTuple):
     """A nonce for the form, so that a repeated submission counts only once."""
     writes: bool = False
     """Whether the viewer is writing a note, which disables automatic reloading."""
-
-
-ANONYMOUS_VIEWER = PageViewer()
-
-
-def escape_text(words: str) -> str:
-    """Escape a text for HTML and isolate its writing direction from the surrounding text."""
-    return text(words)
-
-
-def render_incident_page(
-    sheet: IncidentPageData, reader: PageViewer, now_ms: int, zone: tzinfo | None
-) -> str:
-    """Render the web page of one notification as of ``now_ms``."""
-    return render_page(notification_page(sheet, reader, now_ms, zone))
 
 
 def notification_page(
@@ -114,17 +99,6 @@ def incident_number_of(message: NotificationMessage) -> str:
     """Return the number of a notification's incident, or "" unless it is about exactly one."""
     is_single = len(message.numbers) == 1 and len(message.keys) <= 1 and not message.is_test
     return str(message.numbers[0]) if is_single else ""
-
-
-def render_incident_list(
-    sheets: Sequence[tuple[str, IncidentPageData]],
-    known_ms: int,
-    person: str,
-    now_ms: int,
-    zone: tzinfo | None,
-) -> str:
-    """Render the result of ``notification_list_page`` as a complete document."""
-    return render_page(notification_list_page(sheets, known_ms, person, now_ms, zone))
 
 
 def notification_list_page(

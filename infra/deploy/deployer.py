@@ -201,7 +201,3 @@ def _size_and_time(path: Path) -> tuple[int, int]:
     except OSError:
         return 0, 0
     return stat.st_size, stat.st_mtime_ns
-
-
-Desk = LocalDeployer
-"""Its former name."""

@@ -48,7 +48,6 @@ SESSION_RESPONSE_VARIABLE = "AWS_SSM_START_SESSION_RESPONSE"
 
 In an argument, every local user could see it.
 """
-LAST_WITHOUT_VARIABLE = (1, 2, 497, 0)
 OLDEST_SUPPORTED = (1, 2, 764, 0)
 """The oldest plugin that AWS supports (Systems Manager user guide, plugin version history)."""
 PROBE_EVERY_S = 20.0

@@ -33,7 +33,6 @@ from infra.names import HARNESS_RESOURCE_TYPE, ResourceNames
 from infra.stacks.account_wide import GITHUB, account_settings_problem, singleton_problem
 from infra.stacks.calls import AwsResourceScope
 from infra.stacks.context import StackContext
-from infra.stacks.converse import build_converse
 from infra.stacks.deploy_role import oidc_subjects
 from infra.stacks.harness import build_harness
 from infra.stacks.resource_scopes import resource_scopes_for
@@ -72,17 +71,6 @@ def dev_assembly(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 # --- Bedrock ----------------------------------------------------------------------------------
-
-
-def test_a_custom_stack_can_have_its_own_guardrail(tmp_path: Path) -> None:
-    app = cdk.App(outdir=str(tmp_path))
-    part = StackContext(app, load_environment("dev", OWNERS), BUILD, tmp_path, tmp_path)
-    build_converse(part, build_security(part))
-
-    assembly = Path(app.synth().directory)
-
-    assert len(list(resources(assembly, "AWS::Bedrock::Guardrail"))) == 1
-    assert len(list(resources(assembly, "AWS::Bedrock::GuardrailVersion"))) == 1
 
 
 def test_discontinued_and_expensive_resources_are_absent_by_default(prod_assembly: Path) -> None:

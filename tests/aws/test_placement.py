@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.cluster.quorum import quorum_of
-from infra.placement import place_agents, zones_to_survive
+from infra.placement import place_agents
 
 LETTERS = "abcdef"
 SIZES = st.sampled_from([5, 10, 15, 20])
@@ -22,7 +22,7 @@ def zones(count: int) -> tuple[str, ...]:
 def test_every_agent_is_in_one_zone_and_zones_are_evenly_filled(agents: int, count: int) -> None:
     placement = place_agents(agents, (agents - 1) // 3, zones(count))
 
-    held = [len(placement.agents_in(zone)) for zone in zones(count)]
+    held = [list(placement.zone_of.values()).count(zone) for zone in zones(count)]
     assert set(placement.zone_of) == {agent for agent, _ in agent_roster(agents)}
     assert sum(held) == agents
     assert max(held) - min(held) <= 1
@@ -35,20 +35,9 @@ def test_zone_loss_is_survived_if_the_remaining_agents_form_a_quorum(
     traitors = (agents - 1) // 3
     placement = place_agents(agents, traitors, zones(count))
 
-    left = min(agents - len(placement.agents_in(zone)) for zone in zones(count))
+    left = min(agents - list(placement.zone_of.values()).count(zone) for zone in zones(count))
     assert placement.survives_zone_loss == (left >= quorum_of(agents, traitors))
     assert placement.spare_after_zone_loss == left - quorum_of(agents, traitors)
-
-
-@given(agents=SIZES)
-def test_the_number_of_zones_needed_to_survive_is_minimal(agents: int) -> None:
-    traitors = (agents - 1) // 3
-    needed = zones_to_survive(agents, traitors)
-
-    verdicts = [
-        place_agents(agents, traitors, zones(count)).survives_zone_loss for count in range(1, 7)
-    ]
-    assert verdicts == [count >= needed for count in range(1, 7)]
 
 
 @pytest.mark.parametrize(

@@ -216,10 +216,10 @@ import asyncio
 import signal
 import sys
 from pathlib import Path
-from infra.deploy.deployer import Desk
+from infra.deploy.deployer import LocalDeployer
 from tests.deploy.test_engine_deployer import order
 from engine.stream.deploy_commands import DeployVerb
-assert asyncio.run(Desk(Path(sys.argv[1])).order(order(DeployVerb.HEALTH))) == ""
+assert asyncio.run(LocalDeployer(Path(sys.argv[1])).order(order(DeployVerb.HEALTH))) == ""
 os.kill(os.getpid(), signal.SIGKILL)
 """
 

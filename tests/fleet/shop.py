@@ -19,7 +19,6 @@ from chaos.fleet.fault_requests import (
 )
 from chaos.fleet.load import LoadSecond
 from chaos.fleet.order_integrity import OrderIntegrity
-from chaos.fleet.repair_client import FleetExecutor
 from engine.consensus.cluster.fleet_manifest import (
     Endpoints,
     FleetStatus,
@@ -28,6 +27,7 @@ from engine.consensus.cluster.fleet_manifest import (
 )
 from engine.core.paths import DataPaths
 from engine.core.types import InstanceId
+from tests.fleet.shop_executor import FleetExecutor
 from tests.processes import descendants
 from tests.until import Patience
 

@@ -20,13 +20,13 @@ from engine.cli.verify import VerificationFailed, verify
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.commit_certificate import Seal
-from engine.consensus.ledger.export import Export, write_export
-from engine.consensus.ledger.reading import read_any
+from engine.consensus.ledger.export import Export
 from engine.core.codec import Malformed
 from engine.core.signing import Ed25519Signer
 from engine.core.types import LedgerEntry
 from tests.fleet.commands import ROOT, command, environment
 from tests.in_process import run_main
+from tests.ledgers import read_any, write_export
 from tests.processes import descendants, naming, read
 
 pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(520)]

@@ -35,8 +35,8 @@ from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
-from engine.telemetry.adapters.local_status import fetch_status
 from tests.fleet.shop import eventually
+from tests.single_reads import fetch_status
 from tests.until import until
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(60)]

@@ -25,7 +25,7 @@ from chaos.fleet.fault_requests import (
     SetTraffic,
     UndoFault,
 )
-from chaos.fleet.repair_client import FleetExecutor, exchange_line
+from chaos.fleet.repair_client import exchange_line
 from chaos.fleet.repair_socket import RepairJournal, RepairJournalEntry
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
@@ -39,6 +39,7 @@ from engine.core.types import (
 )
 from engine.telemetry.span_intake import serve_span_intake
 from tests.fleet.shop import ROOT, UP_WITHIN_S, RunningShop, eventually
+from tests.fleet.shop_executor import FleetExecutor
 from tests.processes import alive
 from tests.unit.chaos.drilled import BAD_RELEASES
 

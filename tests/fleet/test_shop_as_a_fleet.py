@@ -32,10 +32,10 @@ from engine.core.types import (
 from engine.server.actuator.executors import open_executor
 from engine.server.delivery.change_socket import follow_changes
 from engine.server.delivery.check_socket import read_report
-from engine.telemetry.adapters.local_status import fetch_status
 from engine.telemetry.samples import ChangesObservation, Observation
 from tests.fleet.shop import RunningShop, eventually
 from tests.fleet.test_runtime_parameters import outcome, present, put_in
+from tests.single_reads import fetch_status
 from tests.until import until
 
 pytestmark = pytest.mark.fleet

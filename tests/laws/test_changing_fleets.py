@@ -11,6 +11,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.core.codec import encode
 from engine.core.types import FleetReplaced, IncidentOpened, ServiceName
 from engine.incidents.views.state import Projection
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, ANOMALY, OPERATOR, ClusterHarness, signer_of
 from tests.shop_stream import ServiceImpairment, SimulatedShop
@@ -51,7 +52,8 @@ def test_agents_and_ui_clients_continue_while_the_fleet_changes_under_open_incid
 ) -> None:
     rng, harness = Random(seed), ClusterHarness()
     windows = [
-        SlidingWindow(harness.council.manifest, awaits_all=rng.random() < 0.5) for _ in AGENTS[:2]
+        SlidingWindow(harness.council.manifest, cadence=None if rng.random() < 0.5 else UNDECLARED)
+        for _ in AGENTS[:2]
     ]
     minds = [
         AgentPlanner(agent, signer_of(agent), harness.council, window, Memory())

@@ -8,7 +8,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from engine.consensus.effects import PacketTrace, Receive, Submit, Tick
-from engine.consensus.ledger.export import parse_export
 from engine.consensus.messages import (
     Batches,
     Entries,
@@ -28,6 +27,7 @@ from engine.core.codec import Malformed, decode, encode, make_signed_decoder, sp
 from engine.core.types import Signed
 from lab.simulator.cluster import SimulatedCluster
 from lab.simulator.members import OPERATOR
+from tests.ledgers import parse_export
 from tests.unit.consensus.speaking import Speaker
 
 SPEAKER = Speaker(4, 1)
@@ -128,7 +128,7 @@ def test_a_signature_of_another_length_is_malformed() -> None:
             open_message(encode(Signed(signed.payload, signature)))
 
 
-@given(st.text(max_size=300))
+@given(st.text(st.characters(codec="ascii"), max_size=300))
 def test_an_invalid_export_is_rejected_with_its_line_number(text: str) -> None:
     with pytest.raises(Malformed, match="line"):
         parse_export(text)

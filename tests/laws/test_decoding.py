@@ -22,11 +22,12 @@ from engine.consensus.cluster.fleet_manifest import (
 from engine.consensus.cluster.policy import Rules, read_rules, write_rules
 from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.ledger.export import export_lines
-from engine.consensus.ledger.reading import read_any, read_keys
+from engine.consensus.ledger.reading import read_keys
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
 from engine.core.types import Certificate, LedgerEntry, ServiceName, Signed, Submission
 from engine.remediation.actuator.authorization import ActionRequest
 from tests.cluster_harness import AGENTS, SHOP, ClusterHarness, restart
+from tests.ledgers import read_any
 
 FUZZ = settings(max_examples=150, deadline=None)
 

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from engine.consensus.clients import ClientTable
 from engine.consensus.committee import Committee
-from engine.consensus.digests import chain_after
 from engine.consensus.effects import (
     AnyRecord,
     Broadcast,
@@ -40,6 +39,7 @@ from engine.consensus.replica import Replica
 from engine.consensus.resume import ReplicaStartState
 from engine.consensus.settings import ConsensusSettings
 from engine.core.codec import encode
+from tests.ledgers import chain_after
 from tests.scripts.wording import FIRST, Wording
 from tests.unit.consensus.speaking import Speaker
 

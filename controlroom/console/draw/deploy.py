@@ -24,7 +24,12 @@ from controlroom.shared.row_accessors import deploy_failed, split_health
 from engine.stream.labels import drift_label
 from engine.stream.state import DeployRow, Health, LlmCosts, ScreenState
 
-__all__ = ["cost_lines", "environment_lines", "list_lines", "run_lines", "top_text"]
+__all__ = [
+    "cost_lines",
+    "environment_lines",
+    "list_lines",
+    "run_lines",
+]
 
 _COLUMNS = (
     Column("environment", 12, 9),
@@ -122,18 +127,6 @@ def cost_lines(costs: LlmCosts, width: int) -> list[StyledLine]:
         )
         lines.append(StyledLine("", spans))
     return lines
-
-
-def top_text(state: ScreenState, chosen: str) -> tuple[TextSpan, ...]:
-    """Return the screen's top line, which names the deployment target to prevent mix-ups."""
-    row = state.deploys.get(chosen)
-    if row is None:
-        return (TextSpan(" DEPLOY ", TextRole.STRONG),)
-    return (
-        TextSpan(" DEPLOY ", TextRole.STRONG),
-        TextSpan(f" {clean(row.target)} ", TextRole.ACCENT),
-        health_span(row.health),
-    )
 
 
 def _cells(row: DeployRow) -> dict[str, TextSpan]:

@@ -10,7 +10,6 @@ from controlroom.console.draw.text import (
     StyledLine,
     TextRole,
     TextSpan,
-    cell_width,
     clean,
     clock,
     columns_that_fit,
@@ -158,19 +157,6 @@ def now_span(store: ScreenStore) -> TextSpan:
         f"now: ✖ {clean(incident.title)} ({clean(status_label(incident.shown_status))})",
         TextRole.BROKEN,
     )
-
-
-def list_top(found: int, of: int, said: str, store: ScreenStore, width: int) -> StyledLine:
-    """Return the history screen's top line, which shows how many of all incidents match the search.
-
-    If a progress message is given, it replaces the count.
-    """
-    count = pluralize(of, "incident")
-    count = count if found == of else f"{found} of {count}"
-    left = (TextSpan(" HISTORY  ", TextRole.ACCENT), TextSpan(said or count))
-    right = now_span(store)
-    gap = max(1, width - cell_width((*left, right)) - 1)
-    return StyledLine("top", (*left, TextSpan(" " * gap), right))
 
 
 def scrub_lines(

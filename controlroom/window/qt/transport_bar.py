@@ -94,7 +94,7 @@ class TransportBar(QWidget):
             passage.shown.mode,
             passage.shown.speed,
             passage.shown.skipping,
-            round(self._x_of(passage.shown.t_s)),
+            round(self.x_of(passage.shown.t_s)),
             self._clock(),
             len(passage.marks),
             round(passage.last_s - passage.first_s),
@@ -122,7 +122,8 @@ class TransportBar(QWidget):
     def _track(self) -> tuple[float, float]:
         return float(_LEFT), float(max(_LEFT + 40, self.width() - _RIGHT))
 
-    def _x_of(self, t_s: float) -> float:
+    def x_of(self, t_s: float) -> float:
+        """Return the x coordinate in pixels of the timeline time ``t_s``."""
         left, right = self._track()
         first_s, last_s = self._span()
         share = (t_s - first_s) / (last_s - first_s)
@@ -132,10 +133,6 @@ class TransportBar(QWidget):
         left, right = self._track()
         first_s, last_s = self._span()
         return first_s + (last_s - first_s) * min(1.0, max(0.0, (x - left) / (right - left)))
-
-    def x_of(self, t_s: float) -> int:
-        """Return the x coordinate in pixels of the timeline time ``t_s``."""
-        return round(self._x_of(t_s))
 
     # --- painting -----------------------------------------------------------------------------------
 
@@ -198,7 +195,7 @@ class TransportBar(QWidget):
     def _paint_track(self, painter: QPainter, passage: TransportBarState) -> None:
         left, right = self._track()
         middle = HEIGHT / 2
-        at = self._x_of(passage.shown.t_s)
+        at = self.x_of(passage.shown.t_s)
         painter.setPen(QPen(qcolor(LINE, 0.45), 2))
         painter.drawLine(QPointF(left, middle), QPointF(right, middle))
         painter.setPen(QPen(qcolor(KINDS["pre-prepare"].colour), 2))
@@ -206,7 +203,7 @@ class TransportBar(QWidget):
         first_s, last_s = self._span()
         for mark in passage.marks:
             if mark.entry.kind in _MARKED_KINDS and first_s <= mark.t_s <= last_s:
-                self._paint_mark(painter, _mark_style(mark), self._x_of(mark.t_s), middle)
+                self._paint_mark(painter, _mark_style(mark), self.x_of(mark.t_s), middle)
         painter.setPen(Qt.PenStyle.NoPen)
         painter.setBrush(qcolor(INK))
         painter.drawRoundedRect(QRectF(at - 2, middle - 11, 4, 22), 2, 2)

@@ -72,9 +72,9 @@ def labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     found = [
         *_agent_labels(frame, eye),
         *_contradictions(frame),
-        *_incident(frame, eye),
+        *_incident(frame),
         *host_labels(frame.ground, frame.state, eye),
-        *_services(frame, eye),
+        *_services(frame),
         *_notes(frame),
     ]
     return sorted(found, key=lambda label: label.priority)
@@ -242,7 +242,7 @@ def _contradictions(frame: SceneFrame) -> list[Label]:
 # --- the fleet ------------------------------------------------------------------------------------
 
 
-def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
+def _services(frame: SceneFrame) -> list[Label]:
     found = []
     floor = frame.ground
     # A label below a service would cover the next one in a crowded column.
@@ -346,7 +346,7 @@ def _service_subtitle(row: ServiceRow) -> str:
 # --- the incident ---------------------------------------------------------------------------------
 
 
-def _incident(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
+def _incident(frame: SceneFrame) -> list[Label]:
     it, t_s, row = frame.episode, frame.t_s, frame.state.incident
     frozen = frame.state.swarm is not None and frame.state.swarm.frozen
     place = _tuple(ACTUATOR)

@@ -59,9 +59,6 @@ def dim_of(focus: frozenset[str], name: str) -> float:
 class FleetLayer:
     """The cached geometry of the services and the links between them."""
 
-    drilled = ""
-    """Always empty, and kept for compatibility. No engine reports a drill's target service."""
-
     def __init__(self, bodies: PointBuffer, links: CurveBuffer, floor: RibbonBuffer) -> None:
         self._bodies, self._links, self._floor = bodies, links, floor
         self._crosses = PointBuffer(128 + traffic.MAX_PATH_LINKS)

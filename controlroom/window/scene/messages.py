@@ -247,11 +247,7 @@ class MessageTable:
         place = (sender, kind, event.view, event.sequence_number)
         said = None if event.refused else self._heard(event.kind, place, digest)
         twin = 0 if said is None or not said.twins else 1 + (digest != said.digest)
-        if (
-            not twin
-            and fate is MessageFate.TAKEN
-            and self._fold(sent, kind, sender, receiver, arrive)
-        ):
+        if not twin and fate is MessageFate.TAKEN and self._fold(sent, sender, receiver, arrive):
             return
         row = self._room()
         values = (
@@ -290,9 +286,7 @@ class MessageTable:
             self.contradictions[key] = (said.digest, digest)
         return said
 
-    def _fold(
-        self, sent: TimedMessage, kind: int, sender: int, receiver: int, arrive: float
-    ) -> bool:
+    def _fold(self, sent: TimedMessage, sender: int, receiver: int, arrive: float) -> bool:
         """Merge a message into a shared table row if its consensus phase has too many to draw singly.
 
         The limit is ``MAX_INDIVIDUAL_RECORDS``. Returns True if the message was merged.

@@ -85,8 +85,6 @@ class SceneFrame(NamedTuple):
     """Two conflicting digests from one agent, keyed by sender, kind, view and sequence number."""
     folded: dict[str, int]
     """Counts of aggregated or omitted items, by description, for display in the legend."""
-    drilled: str = ""
-    """Always empty, and kept for compatibility. No engine reports a drill's target service."""
     path: FailingPath = NO_PATH
 
 

@@ -28,7 +28,7 @@ from vtkmodules.vtkRenderingCore import (
 
 from controlroom.window.scene import ground_plane, shapes
 from controlroom.window.scene.buffers import Bytes, CurveBuffer, Floats, PointBuffer, RibbonBuffer
-from controlroom.window.scene.camera import ANGLE_DEG, SceneCamera, camera_looking_at
+from controlroom.window.scene.camera import ANGLE_DEG, SceneCamera
 from controlroom.window.scene.model import Buffers
 from controlroom.window.scene.palette import FLOOR, SKY, Colour
 
@@ -318,9 +318,3 @@ def point_camera(renderer: vtkRenderer, eye: SceneCamera) -> None:
     camera.SetViewUp(0.0, 0.0, 1.0)
     camera.SetViewAngle(ANGLE_DEG)
     camera.SetClippingRange(0.1, 200.0)
-
-
-def eye_of(renderer: vtkRenderer, width: int, height: int) -> SceneCamera:
-    """Return the ``SceneCamera`` that matches the renderer's current camera."""
-    camera = renderer.GetActiveCamera()
-    return camera_looking_at(camera.GetPosition(), camera.GetFocalPoint(), width, height)

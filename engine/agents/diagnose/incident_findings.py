@@ -204,9 +204,7 @@ class IncidentFindings:
             if it not in moved
         )
 
-    def identified_cause(
-        self, incident: IncidentLifecycleState, now_ms: int
-    ) -> CauseIdentified | None:
+    def identified_cause(self, incident: IncidentLifecycleState) -> CauseIdentified | None:
         """Return this agent's report of the cause of ``incident``, if direct evidence confirms one."""
         cause = self.diagnoser.decision_of(incident).confirmed
         if cause is None:

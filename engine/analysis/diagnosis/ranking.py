@@ -100,10 +100,10 @@ def gather_evidence(
     Without an alert (``page``), the name of the alerting metric can be given instead (``paged``).
     """
     paged = page.metric if page is not None else paged
-    spans = span_evidence(history.traces, callees, stretch.from_s, stretch.to_s)
+    spans = span_evidence(history.traces, stretch.from_s, stretch.to_s)
     metrics = metric_evidence(history, callees, stretch, spans.losses, paged)
     lines = line_reasons(history, stretch.from_s, stretch.to_s)
-    left = skipped_work_evidence(history, callees, stretch.from_s, stretch.to_s)
+    left = skipped_work_evidence(history, stretch.from_s, stretch.to_s)
     told = (
         metrics.reasons
         if page is None

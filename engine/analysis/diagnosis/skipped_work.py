@@ -11,7 +11,6 @@ from collections.abc import Mapping
 from math import log
 
 from engine.analysis.diagnosis.evidence import CauseEvidence, EvidenceKind
-from engine.analysis.diagnosis.topology import Callees
 from engine.telemetry.bins import BIN_S, Binned
 from engine.telemetry.history import History
 
@@ -20,13 +19,8 @@ _Counts = Mapping[int, int]
 """Counts by time bin index."""
 
 
-def skipped_work_evidence(
-    history: History, callees: Callees, from_s: float, to_s: float
-) -> list[CauseEvidence]:
-    """Return evidence for services that log fewer lines per request in ``from_s..to_s`` than before.
-
-    ``callees`` is unused and kept for backward compatibility.
-    """
+def skipped_work_evidence(history: History, from_s: float, to_s: float) -> list[CauseEvidence]:
+    """Return evidence for services that log fewer lines per request in ``from_s..to_s`` than before."""
     asked, written = _by_service(history)
     looked = asked.keys() & written.keys()
     first, last = int(from_s // BIN_S), int(to_s // BIN_S)

@@ -73,13 +73,8 @@ class _AttributedTime(NamedTuple):
 _NO_TRANSIT_TIME = (0.0, 0.0, "")
 
 
-def span_evidence(
-    book: TraceStatistics, callees: Mapping[str, frozenset[str]], from_s: float, to_s: float
-) -> SpanEvidence:
-    """Return root cause evidence from the statistics of the spans that ended from ``from_s`` to ``to_s``.
-
-    The parameter ``callees`` is unused.
-    """
+def span_evidence(book: TraceStatistics, from_s: float, to_s: float) -> SpanEvidence:
+    """Return root cause evidence from the statistics of the spans that ended from ``from_s`` to ``to_s``."""
     reasons, losses = _time(book, from_s, to_s)
     return SpanEvidence([*reasons, *_failures(book, from_s, to_s)], losses)
 

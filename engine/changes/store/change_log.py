@@ -6,7 +6,7 @@ The file is an SQLite database in WAL mode, so commands can use it while the eng
 import re
 import sqlite3
 from collections.abc import Generator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -184,16 +184,6 @@ def _reading(path: Path) -> Generator[None]:
             f"{path}: cannot read the change log: {error}. Run the command as the engine's user, "
             "or restore a backup if the file is damaged."
         ) from None
-
-
-def add_change(path: Path, change: Change) -> None:
-    """Store one change, such as a declared change with its description, from any process.
-
-    Raises:
-        sqlite3.Error: The change log cannot be written.
-    """
-    with closing(ChangeLog(path)) as log:
-        log.add(change)
 
 
 class ChangeLog:

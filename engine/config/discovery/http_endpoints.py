@@ -5,7 +5,6 @@ Only GET requests are sent, and only to addresses on which a service listens or 
 
 import asyncio
 from collections.abc import Container, Iterable, Mapping, Sequence
-from enum import Enum
 from functools import partial
 from http import HTTPStatus
 from itertools import product
@@ -355,10 +354,3 @@ async def _is_health_endpoint(
     if page is None or page.status != HTTPStatus.OK:
         return False
     return page.kind != "text/html" or not await is_catch_all(session, target, page)
-
-
-class AddressLocation(Enum):
-    """Whether an address leads to this machine or to another."""
-
-    HERE = "here"
-    ELSEWHERE = "elsewhere"

@@ -7,7 +7,7 @@ import msgspec
 
 from engine.telemetry.log_names import name_patterns
 
-__all__ = ["WrittenFile", "choose_log", "is_json", "looks_like_log"]
+__all__ = ["WrittenFile", "is_json", "looks_like_log"]
 
 BY_SUPERVISOR, STDERR, OTHER_FILE = 0, 2, 3
 MAX_EXAMINED_BYTES = 4_096
@@ -52,15 +52,6 @@ def is_json(end: bytes) -> bool:
     """Check whether the last complete line looks like a JSON object."""
     whole = end.split(b"\n")[:-1]
     return next((line.lstrip().startswith(b"{") for line in reversed(whole) if line.strip()), False)
-
-
-def choose_log(files: Iterable[WrittenFile]) -> WrittenFile | None:
-    """Return the most useful log among ``files``, or None if none is a log.
-
-    Standard output and standard error come first. An error log comes before an access log, even
-    though it may be empty for weeks.
-    """
-    return min(filter(is_log, files), key=_rank, default=None)
 
 
 def choose_logs(files: Iterable[WrittenFile]) -> list[WrittenFile]:

@@ -10,7 +10,6 @@ import secrets
 import socket
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -345,7 +344,3 @@ def _free_port() -> int:
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         return int(probe.getsockname()[1])
-
-
-write_private = partial(replace_file, mode=PRIVATE)
-"""Compatibility alias: ``replace_file`` with owner-only permissions."""

@@ -38,7 +38,6 @@ from engine.core.types import (
 )
 
 __all__ = [
-    "MAX_ACTIONS_PER_PLAN",
     "RULES",
     "ActionRule",
     "catalogue_digest",
@@ -46,7 +45,6 @@ __all__ = [
     "plan_rejection_reason",
 ]
 
-MAX_ACTIONS_PER_PLAN = NEWEST.most_actions
 MAX_NAMED_SERVICES = 16
 """Number of services that a plan lists by name when its blast radius is too large to list."""
 MAX_AUTO_REVERT_S = 3_600

@@ -106,13 +106,6 @@ def _entry_line(entry: LedgerEntry, epochs: Epochs) -> str:
     )
 
 
-def write_export(
-    path: Path, genesis: Genesis, entries: Iterable[LedgerEntry], seal: Seal | None
-) -> None:
-    """Atomically write an export of ``entries`` to ``path``."""
-    replace_file(path, (line.encode() for line in export_lines(genesis, entries, seal)))
-
-
 def export_to(path: Path, written: LedgerStream) -> None:
     """Atomically write an export of the given ledger to ``path``.
 
@@ -127,15 +120,6 @@ def export_to(path: Path, written: LedgerStream) -> None:
             yield _line({"seal": _text(encode(written.seal))}).encode()
 
     replace_file(path, lines())
-
-
-def read_export(path: Path) -> Export:
-    """Read a whole exported ledger from ``path``.
-
-    Raises:
-        Malformed: The file is not a valid export. The message gives the file and the line.
-    """
-    return open_export(path).whole()
 
 
 def open_export(path: Path) -> LedgerStream:
@@ -156,15 +140,6 @@ def open_export(path: Path) -> LedgerStream:
             raise Malformed(f"{path}: {error}; export the ledger again") from None
 
     return _opened(parts)
-
-
-def parse_export(text: str) -> Export:
-    """Parse an exported ledger from text.
-
-    Raises:
-        Malformed: The text is not a valid export. The message gives the line.
-    """
-    return _opened(lambda: _parts_of(text.splitlines(keepends=True))).whole()
 
 
 def _opened(parts: Callable[[], Iterator[Genesis | LedgerEntry | Seal]]) -> LedgerStream:

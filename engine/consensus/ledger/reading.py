@@ -14,7 +14,7 @@ from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.ledger.archives import open_ledger_readonly
-from engine.consensus.ledger.export import Export, LedgerStream, open_export
+from engine.consensus.ledger.export import LedgerStream, open_export
 from engine.consensus.ledger.gaps import all_entries
 from engine.core.codec import Malformed, decode
 from engine.core.io.bounded_files import read_bounded_bytes
@@ -27,16 +27,6 @@ MAX_PROOF_BYTES = 4 << 20
 """Size limit for a certificate or evidence file. Most have a few kilobytes, but a NEW-VIEW can be larger."""
 MAX_KEYS_BYTES = 4 << 20
 """Size limit for a file of trusted keys: enough for a thousand geneses with five agents each."""
-
-
-def read_any(path: Path) -> Export | Certificate | ByzantineEvidence:
-    """Read a ledger (SQLite or exported), a certificate or evidence from ``path``.
-
-    Raises:
-        Malformed: The file is missing or is none of these. The message gives the file.
-    """
-    found = open_any(path)
-    return found.whole() if isinstance(found, LedgerStream) else found
 
 
 def open_any(path: Path) -> LedgerStream | Certificate | ByzantineEvidence:
@@ -55,15 +45,6 @@ def open_any(path: Path) -> LedgerStream | Certificate | ByzantineEvidence:
     if start.startswith(b'{"genesis"'):
         return open_export(path)
     return _read_proof(path)
-
-
-def read_database(path: Path) -> Export:
-    """Read a whole ledger from a SQLite file, without modifying the file.
-
-    Raises:
-        Malformed: The file is not a ledger or is corrupt. The message gives the file.
-    """
-    return open_database(path).whole()
 
 
 def open_database(path: Path) -> LedgerStream:

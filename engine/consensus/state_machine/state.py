@@ -210,28 +210,6 @@ class IncidentLifecycleState(msgspec.Struct):
         diagnoses = [it for attempt in self.attempts for it in attempt.diagnoses.values()]
         return next((it for it in reversed(diagnoses) if it.hypotheses), None)
 
-    @property
-    def told_diagnosis(self) -> IncidentDiagnosed | None:
-        """The diagnosis to show in reports, which is normally the newest one.
-
-        After a manual fix, the newest diagnosis finds no cause. For such a closed incident, the
-        last diagnosis that led to a plan with majority support is used instead.
-        """
-        newest = self.last_diagnosis
-        if newest is None or newest.hypotheses or not self.status.is_closed:
-            return newest
-        for attempt in reversed(self.attempts):
-            if OutcomeKind.DONE in attempt.outcomes.values():
-                break  # This action ran without ending the incident, so its diagnosis was wrong.
-            agreed = (
-                it.count(AssessmentVerdict.ACCEPT) > it.count(AssessmentVerdict.REJECT)
-                for it in attempt.proposals.values()
-            )
-            named = [it for it in attempt.diagnoses.values() if it.hypotheses]
-            if named and any(agreed):
-                return named[-1]
-        return newest
-
     def move(self, status: IncidentStatus) -> None:
         """Set the incident's status, and increment the version number that operator commands must match."""
         self.status = status

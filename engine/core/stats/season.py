@@ -86,22 +86,6 @@ class SeasonalBaseline:
         self._keep(place)
         return self._learn(self._seen, place) if self.length else 0.0
 
-    def outside(self, value: float) -> float:
-        """Return how far ``value`` is outside the range seen at the same point of recent cycles.
-
-        Returns 0 inside that range or if no cycle has been detected. This method is unused, and
-        kept only because it was released. Do not pass one signal to both this method and
-        ``surprise``.
-        """
-        past = np.array(self._past)
-        self._keep(value)
-        slack = max(1, self.length // PHASES)
-        if not self.length or SEASONS * self.length + slack > len(past):
-            return 0.0
-        middles = len(past) - self.length * np.arange(1, SEASONS + 1)
-        around = past[middles[:, None] + np.arange(-slack, slack + 1)]
-        return max(value - float(around.max()), float(around.min()) - value, 0.0)
-
     def _keep(self, place: float) -> None:
         """Add a sample to the history.
 

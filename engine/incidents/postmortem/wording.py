@@ -6,7 +6,7 @@ from engine.changes.model import SHORT_ID_CHARS
 from engine.changes.verdicts.blame import cited_change
 from engine.checks.registry import CHECKS
 from engine.consensus.state_machine.incident_history import incident_in
-from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
+from engine.consensus.state_machine.state import IncidentStatus
 from engine.core.types import (
     Anomaly,
     CitationKind,
@@ -56,14 +56,6 @@ def describe_failure(service: str, kind: FaultKind, told: str = "") -> str:
 def describe_past_action(action: Repair) -> str:
     """Describe an action in the past tense, as in ``restarted payments``."""
     return describe_action(action)
-
-
-def describe_actions_taken(incident: IncidentLifecycleState) -> str:
-    """List all actions that the swarm executed in an incident, in order. Return "" if there were none."""
-    deeds = [
-        describe_action(it) for attempt in incident.attempts for it in completed_actions(attempt)
-    ]
-    return join_with_and(list(dict.fromkeys(deeds)))
 
 
 def describe_observed_anomaly(anomaly: Anomaly) -> str:

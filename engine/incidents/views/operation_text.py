@@ -256,11 +256,6 @@ def anomaly_in_words(anomaly: Anomaly) -> str:
     return f"{words} outside the normal range"
 
 
-def evidence_in_words(evidence: HypothesisEvidence) -> str:
-    """Describe evidence and its weight, as in ``orders→payments errors +4.2``, with any log template."""
-    return f"{_evidence_source(evidence)} {evidence.weight_permille / 1000:+.1f}"
-
-
 def _evidence_source(evidence: HypothesisEvidence) -> str:
     if earlier := incident_in(evidence):
         return f"like {earlier}"

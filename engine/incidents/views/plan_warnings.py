@@ -8,19 +8,12 @@ from engine.changes.undo_risks import merged_risks, risk_warning
 from engine.checks.host.starts import StartOutcome
 from engine.checks.sites.walk_causes import SUSPENDED
 from engine.core.types import RemediationPlan, RestartService, RevertChange
-from engine.summary.guarded_phrases import irreversibility_warning
 from engine.summary.phrases import join_with_and
 from engine.symptoms.data_loss import interrupted_jobs, unsaved_data
 from engine.symptoms.start_tests import start_problems
 from engine.telemetry.sliding_window import SlidingWindow
 
 MIGRATION_WARNING = "A database schema changed too and is not reverted, so the earlier version may not work with it."
-
-
-def plan_warning(plan: RemediationPlan, window: SlidingWindow | None, now_ms: int) -> str:
-    """Return what ``plan`` cannot undo, followed by its ``specific_warnings``."""
-    sentences = (irreversibility_warning(plan), *specific_warnings(plan, window, now_ms))
-    return " ".join(filter(None, sentences))
 
 
 def specific_warnings(

@@ -115,17 +115,6 @@ def definitions_in(config: str) -> dict[str, dict[str, Any]]:
     return services if isinstance(services, dict) else {}
 
 
-def changed_services(
-    hashes: str, needed: Sequence[str], containers: Iterable[DockerContainer], config: str = "{}"
-) -> list[str]:
-    """Return the services that ``up`` would recreate because their Compose files have changed.
-
-    ``hashes`` is the output of ``docker compose config --hash``, and ``config`` that of ``--format json``.
-    """
-    changed = changed_containers(hashes, needed, containers, config)
-    return sorted({it.labels[SERVICE] for it in changed})
-
-
 def changed_containers(
     hashes: str, needed: Sequence[str], containers: Iterable[DockerContainer], config: str
 ) -> list[DockerContainer]:

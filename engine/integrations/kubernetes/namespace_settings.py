@@ -1,6 +1,6 @@
 """The ``[[kubernetes]]`` settings, which select the workloads to monitor by namespace. No I/O."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import Annotated, ClassVar, Literal
 
@@ -11,7 +11,10 @@ from engine.core.codec import digest_of, encode
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.label_selectors import matches, parse_selector
 
-__all__ = ["IGNORE_LABEL", "KubernetesConfig", "watched_namespaces", "workload_path"]
+__all__ = [
+    "IGNORE_LABEL",
+    "KubernetesConfig",
+]
 
 IGNORE_LABEL = "incident-commander/ignore"
 """A workload on which this label is ``true`` is never discovered."""
@@ -101,13 +104,3 @@ class KubernetesConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             and not any(matches(it, labels) for it in self.exclude)
             and not any(fnmatchcase(name, it) for it in self.exclude_names)
         )
-
-
-def watched_namespaces(configs: Iterable[KubernetesConfig]) -> tuple[WatchedNamespace, ...]:
-    """Return the entries of the fleet manifest for the ``[[kubernetes]]`` settings."""
-    return tuple(it for config in configs for it in config.watched)
-
-
-def workload_path(binding: Kubernetes) -> str:
-    """Return a workload's namespace, kind and name, such as ``shop/Deployment/orders``."""
-    return binding.workload_key[1]

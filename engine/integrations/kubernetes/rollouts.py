@@ -38,7 +38,6 @@ __all__ = [
     "UnobservedChange",
     "WorkloadList",
     "find_unobserved_changes",
-    "rollouts_in",
     "state_from_kubernetes",
     "workloads_in",
 ]
@@ -128,12 +127,6 @@ class Rollout(msgspec.Struct, frozen=True):
     def pods_of(self, release: ReplicaSet) -> tuple[Pod, ...]:
         """Return the pods that belong to ``release``."""
         return tuple(it for it in self.pods if it.metadata.belongs_to(release.metadata.uid))
-
-
-def rollouts_in(got: str) -> dict[str, Rollout]:
-    """Return the Deployments in the output of ``kubectl get``, by name."""
-    found = workloads_in(got).items()
-    return {name: it for (kind, name), it in found if kind == "Deployment"}
 
 
 @gc_paused()

@@ -41,11 +41,6 @@ def proxies_among(containers: Sequence[Container]) -> list[Container]:
     ]
 
 
-def label_config(containers: Sequence[Container], provider: Directive) -> Iterator[Directive]:
-    """Yield the configuration of each exposed container, as a file would state it."""
-    return (it.config for it in labelled_containers(containers, provider) if it.is_enabled)
-
-
 def labelled_containers(
     containers: Sequence[Container], provider: Directive
 ) -> Iterator[LabelledContainer]:

@@ -18,14 +18,12 @@ REQUEST_TIMEOUT_S = 5.0
 MAX_CONNECTIONS = 16
 """Maximum concurrent connections per machine. Further clients are asked to retry."""
 
-FreezeHandler = ConnectionHandler
-
 
 def make_freeze_handler(
     obey: Callable[[bytes], str],
     say: Callable[[bytes, str], bytes] = lambda _, answer: answer.encode(),
     most: int = MAX_CONNECTIONS,
-) -> FreezeHandler:
+) -> ConnectionHandler:
     """Return a connection handler that reads one freeze or unfreeze command and replies to it.
 
     Args:

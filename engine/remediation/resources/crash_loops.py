@@ -27,13 +27,11 @@ class CrashLoopState(msgspec.Struct, frozen=True):
     first: ObservedState
     """The process instance that represents all retries."""
     restarts: int
-    risen_ms: tuple[int, ...] = ()
-    """Unused. It is kept because external programs may still pass it."""
     in_vain: int = 0
     """Number of automatic restarts since the service was last stable."""
     looked_ms: int = 0
 
-    def is_loop(self, now_ms: int = 0) -> bool:
+    def is_loop(self) -> bool:
         """Check whether the service was restarted more than once without becoming stable."""
         return self.in_vain > 1
 

@@ -208,13 +208,6 @@ def _access_of(part: Part) -> tuple[int, int, int]:
     return int(part.restore["uid"]), int(part.restore["gid"]), int(part.restore["mode"], 8) & 0o777
 
 
-def set_access(descriptor: int, part: Part) -> None:
-    """Give an open file the saved owner, group and permission bits."""
-    uid, gid, mode = _access_of(part)
-    os.fchown(descriptor, uid, gid)
-    os.fchmod(descriptor, mode)
-
-
 @contextmanager
 def open_directory(path: Path) -> Generator[int]:
     """Open a directory, and refuse it if its path leads through a symlink."""

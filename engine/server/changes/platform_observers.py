@@ -16,21 +16,6 @@ SETTINGS_INTERVAL_S = 30.0
 """How often the settings are read again while they allow no tags."""
 
 
-def container_bindings(bindings: Mapping[str, LocalBinding]) -> dict[str, LocalBinding]:
-    """Return the bindings of the services that run in containers."""
-    return {name: it for name, it in bindings.items() if it.is_container}
-
-
-def container_observers(
-    bindings: Mapping[str, LocalBinding],
-    paths: DataPaths,
-    revision_of: Callable[[str], str] | None,
-    trusted: Callable[[], Collection[str]] = tuple,
-) -> Iterator[Observer]:
-    """Create the observer of containers, if any service runs in one."""
-    return platform_observers(container_bindings(bindings), paths, revision_of, trusted)
-
-
 def platform_observers(
     bindings: Mapping[str, LocalBinding],
     paths: DataPaths,

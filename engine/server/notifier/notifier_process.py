@@ -218,8 +218,6 @@ class Notifier:
             it.member.name: Sender(it.member.name, it.way, journal, clock, it.gap_s, self._called)
             for it in crew
         }
-        self.couriers = self.senders
-        """Its former name."""
         self._startup_check = StartupCheck(
             os.environ.get(TEST_VARIABLE, ""),
             build_channels(tell, secrets, session, clock),

@@ -25,7 +25,6 @@ from engine.host import clock
 from engine.server.walks.failing_work import failing_span_s
 from engine.topology.health import Availability, SiteHealth, WorkKind
 from engine.topology.model import Site, SystemMap
-from engine.topology.proxy.model import Address
 from engine.topology.proxy.programs import program_named
 from engine.walk.container_causes import mount_text
 from engine.walk.dropped_sites import dropped_sites
@@ -48,7 +47,6 @@ def run_walks(
     report: CheckReport,
     settings: Sequence[SiteConfig],
     requests: Sequence[LoggedRequest] = (),
-    reached: dict[Address, float] | None = None,
     time_limit_s: float = TIME_LIMIT_S,
     *,
     tests_remote: bool = False,
@@ -57,7 +55,7 @@ def run_walks(
 ) -> Iterator[Walk]:
     """Yield the walk of ``target``. By default, walk everything and yield the walks that find a problem.
 
-    ``requests`` are the visitors' recent requests, and ``reached`` is that of ``FleetSystem``.
+    ``requests`` are the visitors' recent requests.
     ``tests_remote`` is that of ``walk_service``. The walks start from the probes of ``collectors``.
     ``with_dropped`` adds the sites that have just left the map, which a running instance reports itself.
 
@@ -70,7 +68,7 @@ def run_walks(
         system_map, sites=tuple(it for it in system_map.sites if not it.is_ingress)
     )
     report = replace(report, system_map=report.system_map and system_map)
-    system = FleetSystem(services, TIMEOUT_S, reached)
+    system = FleetSystem(services, TIMEOUT_S)
     if with_dropped and (
         dropped := list(dropped_sites(services, system, system_map, _host_in(target) or target))
     ):

@@ -22,7 +22,6 @@ from engine.server.walks.machine_walks import HANG_TIMEOUT_S, run_walks
 from engine.server.walks.walked_services import walk_inputs
 from engine.topology.health import Availability
 from engine.topology.model import SystemMap
-from engine.topology.proxy.model import Address
 from engine.walk.findings import REPRODUCED_CHECKS, reproduced_findings, request_chain, united
 from engine.walk.inquiry import Symptom
 from engine.walk.model import Walk, WalkedService
@@ -60,7 +59,6 @@ class WalkCollector(Collector):
         self._result = CollectorResult(walked_ms=0)
         self._schedule = WalkSchedule()
         self._missed: set[object] = set()
-        self._reached = dict[Address, float]()
         self._turn = threading.Lock()
 
     def prepare(self) -> None:
@@ -136,14 +134,14 @@ class WalkCollector(Collector):
             raise CheckUnavailableError(f"no process of {service} is known on its machine")
         with self._taking_turn():
             services, _ = walk_inputs(state.services, state.report, state.collectors)
-            system = FleetSystem(services, HANG_TIMEOUT_S, self._reached)
+            system = FleetSystem(services, HANG_TIMEOUT_S)
             symptom = Symptom(is_failing, is_timeout, span_s=HOP_SPAN_S * is_failing)
             return walk_service(service, services, system, symptom, tests_remote=not is_failing)
 
     def _walk(self, target: str, state: MachineState) -> list[Walk]:
         with self._taking_turn():
             services, requests = walk_inputs(state.services, state.report, state.collectors)
-            inputs = (services, state.report, self._settings, requests, self._reached)
+            inputs = (services, state.report, self._settings, requests)
             return list(run_walks(target, *inputs, TIME_LIMIT_S, collectors=state.collectors))
 
     @contextmanager

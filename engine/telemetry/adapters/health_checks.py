@@ -8,7 +8,6 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from http import HTTPStatus
 
-import aiohttp
 import structlog
 
 from engine.checks.synthetic.expectation import BodyExpectation, check_key
@@ -137,18 +136,6 @@ class HealthChecker:
                 async with asyncio.TaskGroup() as tasks:
                     for service, url in self._urls.items():
                         tasks.create_task(check(service, url))
-
-    async def ask_all(self, session: aiohttp.ClientSession) -> None:
-        """Check every URL once, concurrently."""
-        async with asyncio.TaskGroup() as tasks:
-            for service, url in self._urls.items():
-                tasks.create_task(self._ask(session, service, url))
-
-    async def _ask(self, session: aiohttp.ClientSession, service: str, url: str) -> None:
-        said = await run_health_check(
-            session, url, self._hosts.get(service, ""), expect=self._expect.get(service)
-        )
-        self._hear(service, (RequestOutcome(said.answer, 0, reason=said.reason),), said)
 
     def _hear(
         self, service: str, heard: tuple[RequestOutcome, ...], said: CheckResponse, took_ms: int = 0

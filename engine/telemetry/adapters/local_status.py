@@ -14,7 +14,9 @@ from engine.platforms.status_protocol import FOLLOW_REQUEST
 from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
 from engine.telemetry.source_register import SourceRegister
 
-__all__ = ["LocalStatus", "fetch_status"]
+__all__ = [
+    "LocalStatus",
+]
 
 POLL_S = 1.0
 """Interval between attempts to connect."""
@@ -118,15 +120,6 @@ def _describe_errors(unread: Mapping[str, str]) -> str:
     names = [name for name, why in unread.items() if why == first]
     more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
     return f"{', '.join(names[:MAX_NAMED])}{more}: {first}"
-
-
-async def fetch_status(socket: Path) -> FleetStatus:
-    """Return the current fleet status from the actuator at ``socket``.
-
-    Raises:
-        OSError: The actuator is unreachable or its response is not a status.
-    """
-    return FleetStatus((await _ask(socket)).services)
 
 
 async def _ask(socket: Path) -> ReportedFleetStatus:

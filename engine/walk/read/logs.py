@@ -28,18 +28,6 @@ _NOT_ERRORS = re.compile(r"(?:access|slow|audit|bin|wtmp|btmp|lastlog|mail|auth)
 _OWN_LOGS = ("*log", "log*/*", "*/*.log", "*/log*/*.log", "*/log*/*/*.log")
 
 
-def file_lines(
-    path: str, start: int | None = None, identity: tuple[int, int] | None = None
-) -> list[str]:
-    """Return the lines of a log from the offset ``start``, by default its last lines.
-
-    Nothing is read unless the file has the device and inode in ``identity``, if that is given.
-    """
-    with suppress(OSError):
-        return _read_lines(path, start, identity)
-    return []
-
-
 def _read_lines(path: str, start: int | None, identity: tuple[int, int] | None) -> list[str]:
     lines = read_log(path, MAX_BYTES, start, identity).decode(errors="replace").splitlines()
     return lines[-MAX_LINES:] if start is None else lines[:MAX_LINES]

@@ -79,13 +79,8 @@ _CLIENT = re.compile(r"(?:, client: |\[client )(\S+?)(?::\d+\]|,)")
 class LocalSystem:
     """Tests connections and paths in each service's own network and mounts, and as its user."""
 
-    def __init__(
-        self,
-        services: Mapping[str, WalkedService],
-        request_timeout_s: float,
-        reached: dict[Address, float] | None = None,
-    ) -> None:
-        """Prepare the tests of ``services`` at one moment. ``reached`` is ignored."""
+    def __init__(self, services: Mapping[str, WalkedService], request_timeout_s: float) -> None:
+        """Prepare the tests of ``services`` at one moment."""
         self._services, self.timeout_s = services, request_timeout_s
         self._resolvers: dict[str, ProcessResolver] = {}
         self._resolutions: dict[tuple[str, str], Resolution] = {}
@@ -314,10 +309,6 @@ class LocalSystem:
             self._last_lines[service] = self._logs.last_start(known, run)
         return self._last_lines[service]
 
-    def test_configuration(self, service: str) -> Sequence[str]:
-        """Return the output of ``configuration_test``, if that test fails."""
-        return test.errors if (test := self.configuration_test(service)) else ()
-
     def configuration_test(self, service: str) -> ConfigurationTest | None:
         """Run the test of a known server in a sandbox, with the environment and rights of its unit."""
         platform, known = self._platform(service), self._services[service]
@@ -469,10 +460,6 @@ class LocalSystem:
                     f"{mount.source + path.removeprefix(mount.target) if mount else path}:{number}"
                 )
         return ""
-
-    def inbound_firewall(self, site: Site) -> Cause | None:
-        """Return the rule that blocks visitors. It is confirmed if DNS sends them to this machine."""
-        return self.visitor_firewall(site).cause
 
     def visitor_firewall(self, site: Site) -> FirewallTest:
         """Test whether the firewall admits the visitors of a site."""

@@ -29,6 +29,7 @@ from engine.consensus.state_machine.cause_status import IncidentCause, incident_
 from engine.core.lifecycle import LifecycleTracking, track_lifecycle
 from engine.core.types import FaultKind, InstanceId, Operation, PlanProposed, Repair, ServiceName
 from engine.platforms.observed_state import ObservedState
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.check_results import CheckResults
 from engine.telemetry.probe_failures import TIMEOUT
 from engine.telemetry.samples import (
@@ -136,7 +137,7 @@ class Site:
         self.run(40, step_s=4)
 
     def restart_agents(self) -> None:
-        self.windows = [SlidingWindow(self.council.manifest, awaits_all=False) for _ in AGENTS]
+        self.windows = [SlidingWindow(self.council.manifest, cadence=UNDECLARED) for _ in AGENTS]
         for window in self.windows:
             window.checks = CheckResults(self._checks)
         self._planners = [

@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from engine.checks.model import CheckReport, RequestTotals
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.clients import submission_in
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.snapshot import digest_of_state
@@ -20,6 +19,7 @@ from engine.core.types import AgentId, StateDigestReported, Vitals
 from engine.server.agent.agent_process import Agent
 from engine.telemetry.samples import ChecksObservation
 from tests.cluster_harness import AGENTS, COMMUNICATION, MANIFEST, ClusterHarness, signer_of
+from tests.memory_bus import MemoryBus
 from tests.unit.consensus.ledger.chronicle import Chronicle
 from tests.until import until
 

@@ -19,6 +19,7 @@ from engine.core.types import (
     ServiceDiscovered,
     ServiceName,
 )
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import DETECTION, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness, signer_of
@@ -53,7 +54,7 @@ def test_a_maintenance_window_ends_at_its_end_time() -> None:
 
 
 def test_frequent_restarts_are_each_reported_without_growing_memory() -> None:
-    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, awaits_all=False)
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, cadence=UNDECLARED)
     mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
     told = 0
     for minute in range(1, 61):
@@ -98,7 +99,7 @@ def test_the_exit_of_a_server_is_reported_but_the_exit_of_a_job_is_not() -> None
         ),
         (replace(MANIFEST, service=jobs), []),
     ):
-        window = SlidingWindow(manifest, awaits_all=False)
+        window = SlidingWindow(manifest, cadence=UNDECLARED)
         window.add(StatusObservation(901_000, FleetStatus((status,))))
         assert list(due(harness.council, window, DETECTION, 902_000)) == told
 
@@ -109,6 +110,6 @@ def test_the_next_run_of_a_job_is_no_restart() -> None:
     life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, 900_000, Who.UNKNOWN)
     status = ServiceStatus(PAYMENTS, True, InstanceId(7, 1, ""), life=life)
     for manifest, told in ((MANIFEST, 1), (replace(MANIFEST, service=jobs), 0)):
-        window = SlidingWindow(manifest, awaits_all=False)
+        window = SlidingWindow(manifest, cadence=UNDECLARED)
         window.add(StatusObservation(901_000, FleetStatus((status,))))
         assert len(list(due(harness.council, window, DETECTION, 902_000))) == told

@@ -3,6 +3,7 @@
 from engine.consensus.state_machine import IncidentStatus
 from engine.incidents.views.alarms import escalation_alarms
 from engine.symptoms.backlogs import growing_queue
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.records import MetricPoint
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import DETECTION, MANIFEST
@@ -11,7 +12,7 @@ from tests.unit.agents.test_exception_surges import CATALOG, LoggedFleet
 
 def window_with(lengths: list[float], metric: str = "queue_depth") -> SlidingWindow:
     """Return a window with the given queue lengths, one sample every 15 seconds."""
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     for place, length in enumerate(lengths):
         window.remember(MetricPoint(15.0 * place, CATALOG, metric, length))
     return window

@@ -20,7 +20,7 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import encode
 from engine.core.lifecycle import START_OUTAGE_MS
 from engine.core.types import AssessmentVerdict, PlanProposed, RestartService
-from engine.incidents.views.plan_warnings import plan_warning
+from engine.incidents.views.plan_warnings import specific_warnings
 from engine.symptoms.suppression import restart_block_reason
 from tests.unit.agents.checked_site import DB, PROXY, WEB, Site
 from tests.unit.agents.test_host_fixes import until_planned, view_of
@@ -50,7 +50,7 @@ def test_a_flooding_client_is_blocked_after_an_approval_that_shows_its_address()
     assert plan.actions == (block_action(BLOCK, "", 900),)
     assert plan.undo == (replace(plan.actions[0], is_undo=True),)
     assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL
-    assert BLOCK.address in plan_warning(plan, site.windows[0], site.now_ms)
+    assert BLOCK.address in " ".join(specific_warnings(plan, site.windows[0], site.now_ms))
     assert BLOCK.address.encode() not in b"".join(map(encode, site.submitted))
     other = block_action(replace(BLOCK, address="198.51.100.1"), "", 900)
     assert (

@@ -36,7 +36,7 @@ from engine.diagnosis.direct_causes import Outage
 from engine.diagnosis.mechanisms import processes
 from engine.diagnosis.model import Strength
 from engine.incidents.postmortem.action_items import derive_action_items
-from engine.incidents.views.plan_warnings import plan_warning
+from engine.incidents.views.plan_warnings import specific_warnings
 from engine.telemetry.probe_failures import REFUSED, status_reason
 from engine.telemetry.samples import HealthCheckResult, HealthObservation
 from tests.cluster_harness import DIAGNOSIS, OPERATOR, RESOLUTION
@@ -312,7 +312,7 @@ def test_the_undo_of_an_edit_that_refuses_visitors_warns(status, is_probed, need
     site.execute()
     assert [bool(it.risks) for it in site.reverted] == [needs_approval]
     plan = [it.plan for it in site.submitted if isinstance(it, PlanProposed)][-1]
-    assert ("access restriction" in plan_warning(plan, None, 0)) == needs_approval
+    assert ("access restriction" in " ".join(specific_warnings(plan, None, 0))) == needs_approval
 
 
 def test_an_unknown_host_name_in_a_new_variable_leads_to_the_undo() -> None:
@@ -466,7 +466,9 @@ def test_an_undo_that_restores_a_secret_needs_approval_and_a_new_rotation() -> N
     site.run(5)
     assert [it.status for it in site.incidents] == [IncidentStatus.AWAITING_APPROVAL]
     (plan,) = {it.plan for it in site.submitted if isinstance(it, PlanProposed)}
-    assert "secrets of web: SESSION_SECRET." in plan_warning(plan, site.windows[0], site.now_ms)
+    assert "secrets of web: SESSION_SECRET." in " ".join(
+        specific_warnings(plan, site.windows[0], site.now_ms)
+    )
 
     site.execute()
     site.run(5)
@@ -485,7 +487,7 @@ def test_an_undo_with_a_risk_needs_approval_and_says_why(risk: str, warning: str
     site.run(5)
     assert [it.status for it in site.incidents] == [IncidentStatus.AWAITING_APPROVAL]
     (plan,) = {it.plan for it in site.submitted if isinstance(it, PlanProposed)}
-    assert warning in plan_warning(plan, site.windows[0], site.now_ms)
+    assert warning in " ".join(specific_warnings(plan, site.windows[0], site.now_ms))
 
 
 def test_an_earlier_release_of_a_data_store_needs_approval() -> None:

@@ -25,8 +25,9 @@ from engine.core.types import (
     RestartService,
     StopQuery,
 )
-from engine.incidents.views.plan_warnings import plan_warning
+from engine.incidents.views.plan_warnings import specific_warnings
 from engine.integrations.redis.findings import RedisHistory, RedisInfo, RedisReading
+from engine.summary.guarded_phrases import irreversibility_warning
 from tests.cluster_harness import VERIFIER
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, Site
 
@@ -107,8 +108,8 @@ def test_an_idle_blocker_is_ended_and_the_approval_names_it():
     site.fail_users()
     site.show([HOLDER, *WAITERS])
     assert site.awaited.actions == (StopQuery(DB, SESSION, end_session=True),)
-    warning = plan_warning(site.awaited, site.windows[0], site.now_ms)
-    assert "cannot be undone" in warning
+    warning = " ".join(specific_warnings(site.awaited, site.windows[0], site.now_ms))
+    assert "cannot be undone" in irreversibility_warning(site.awaited)
     assert "user ben, client psql, transaction open for 20 s, idle after SELECT" in warning
 
 
@@ -186,7 +187,9 @@ def test_the_client_that_grew_is_blamed_instead_of_the_larger_pool():
     site.show(pool, 2)
     site.show([*pool, *connections("report", 16)])
     assert [type(it) for it in site.awaited.actions] == [CloseIdleConnections]
-    assert "Client report:" in plan_warning(site.awaited, site.windows[0], site.now_ms)
+    assert "Client report:" in " ".join(
+        specific_warnings(site.awaited, site.windows[0], site.now_ms)
+    )
 
 
 def test_a_client_s_connections_are_closed_only_once_in_an_incident():
@@ -261,7 +264,7 @@ def test_a_running_redis_with_unsaved_data_is_not_restarted_automatically(monkey
     site.check_error = "timed out"
     site.run(2)
     assert rests_on_relayed(plan, site.council, window, site.now_ms)
-    assert "has not saved 7 changes" in plan_warning(plan, window, site.now_ms)
+    assert "has not saved 7 changes" in " ".join(specific_warnings(plan, window, site.now_ms))
     site.kill(REDIS)
     site.run(2)
     assert not rests_on_relayed(plan, site.council, window, site.now_ms)

@@ -19,6 +19,7 @@ from engine.consensus.cluster.fleet_manifest import (
 from engine.core.types import FaultKind, ServiceName, SignalKind
 from engine.diagnosis.service_facts import facts_of
 from engine.diagnosis.service_ranking import rank
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import LinkObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, START_MS, ServiceImpairment, SimulatedShop
@@ -79,7 +80,7 @@ def test_a_crashed_service_explains_failures_of_callers_whose_calls_have_no_metr
     seed: int,
 ) -> None:
     """The service emits no telemetry, so its caller's failures look like the caller's own."""
-    stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP, awaits_all=False)
+    stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP, cadence=UNDECLARED)
 
     def live(seconds: int) -> None:
         for _ in range(seconds):
@@ -108,7 +109,7 @@ def test_a_crashed_service_explains_the_failures_of_all_its_callers() -> None:
             *(CallSpec(name, names[2]) for name in names[:2]),
         ),
     )
-    window = SlidingWindow(manifest, awaits_all=False)
+    window = SlidingWindow(manifest, cadence=UNDECLARED)
     for second in range(45):
         at_ms, failed = START_MS + 1_000 * second, 10 * max(0, second - 40)
         alive = [name != "silent" or second <= 40 for name in names]

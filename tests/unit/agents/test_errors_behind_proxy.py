@@ -14,6 +14,7 @@ from engine.platforms.observed_state import ObservedState
 from engine.summary.builder import SURE_PERMILLE
 from engine.symptoms.new_errors import new_errors
 from engine.symptoms.suppression import restart_block_reason
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.probe_failures import REFUSED, status_reason
 from engine.telemetry.samples import (
     HealthCheckResult,
@@ -62,7 +63,7 @@ class Site:
         self.harness.council = IncidentStateMachine(
             self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
-        self.windows = [SlidingWindow(FLEET, awaits_all=False) for _ in AGENTS]
+        self.windows = [SlidingWindow(FLEET, cadence=UNDECLARED) for _ in AGENTS]
         self.minds = [
             AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
             for agent, window in zip(AGENTS, self.windows, strict=True)
@@ -122,8 +123,8 @@ class Site:
     @property
     def suspect(self) -> Hypothesis:
         (incident,) = self.harness.council.open_incidents
-        assert incident.told_diagnosis is not None
-        return incident.told_diagnosis.hypotheses[0]
+        assert incident.last_diagnosis is not None
+        return incident.last_diagnosis.hypotheses[0]
 
 
 @pytest.mark.parametrize("has_health_check", [True, False])

@@ -7,6 +7,7 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import AgentId, InstanceId, ServiceName
 from engine.incidents.views.alarms import escalation_alarms
 from engine.symptoms.exception_surges import last_new_exception, own_error_spike
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.logs import TemplateCounter
 from engine.telemetry.samples import LinkObservation, LogObservation, StatusObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
@@ -26,7 +27,7 @@ class LoggedFleet(ActingSwarm):
         super().__init__()
         self.now_ms = self.stream.now_ms
         for agent in AGENTS:
-            self.windows[agent] = SlidingWindow(MANIFEST, awaits_all=False)
+            self.windows[agent] = SlidingWindow(MANIFEST, cadence=UNDECLARED)
             self.minds[agent] = self._mind(agent)
 
     def live(self, seconds: int, thinking: tuple[AgentId, ...] = AGENTS) -> None:
@@ -48,7 +49,7 @@ class LoggedFleet(ActingSwarm):
 
 
 def after_a_calm_while() -> SlidingWindow:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     for second in range(200):
         window.add(LogObservation(1_000 * second, CATALOG, "info", "served <path>", 3))
     return window
@@ -166,7 +167,7 @@ def test_a_single_or_occasional_traceback_is_not_an_error_log_spike() -> None:
 
 
 def test_exceptions_that_a_service_has_always_logged_are_its_baseline() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     for second in range(0, 4_000, 5):
         if second % 900 < 120 or second > 3_900:
             window.add(LogObservation(1_000 * second, CATALOG, "error", THROWN, 1))
@@ -177,7 +178,7 @@ def test_exceptions_that_a_service_has_always_logged_are_its_baseline() -> None:
 
 
 def test_a_caller_that_only_logs_its_dependencys_errors_has_no_spike_of_its_own() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     callee = next(it.callee for it in MANIFEST.call if it.caller == "orders")
     for second in range(300):
         for service in ("orders", callee):

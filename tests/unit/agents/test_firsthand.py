@@ -4,6 +4,7 @@ from engine.agents.vote.firsthand import RELAYED_ONLY, has_direct_evidence, is_r
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.state_machine import IncidentStatus
 from engine.incidents.views.alarms import escalation_alarms
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import (
     AlertObservation,
     HealthCheckResult,
@@ -85,7 +86,7 @@ def test_a_process_exit_is_direct_evidence_even_if_call_metrics_are_relayed() ->
 
 
 def test_each_agent_reports_whether_it_has_direct_evidence_of_a_failure() -> None:
-    window, now_ms = SlidingWindow(MANIFEST, awaits_all=False), 1_000_000
+    window, now_ms = SlidingWindow(MANIFEST, cadence=UNDECLARED), 1_000_000
     assert not has_direct_evidence(window, PAYMENTS, now_ms)
 
     window.add(AlertObservation(now_ms, PAYMENTS, "a", firing=True, relayed=True))
@@ -101,7 +102,7 @@ def test_each_agent_reports_whether_it_has_direct_evidence_of_a_failure() -> Non
 
 
 def test_an_alert_that_an_agent_also_received_directly_is_direct_evidence() -> None:
-    window, now_ms = SlidingWindow(MANIFEST, awaits_all=False), 1_000_000
+    window, now_ms = SlidingWindow(MANIFEST, cadence=UNDECLARED), 1_000_000
     window.add(AlertObservation(now_ms, PAYMENTS, "a", firing=True, relayed=True))
     window.add(AlertObservation(now_ms, PAYMENTS, "a", firing=True))
 

@@ -9,8 +9,9 @@ from engine.consensus.cluster.fleet_manifest import (
 )
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import FaultKind, InstanceId, RestartService, ServiceName
-from engine.incidents.views.plan_warnings import plan_warning
+from engine.incidents.views.plan_warnings import specific_warnings
 from engine.symptoms.recovery import has_recovered
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, VERIFIER, ClusterHarness, signer_of
@@ -31,7 +32,7 @@ class Fleet:
         self.harness.council = IncidentStateMachine(
             self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
-        self.windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
+        self.windows = {agent: SlidingWindow(FLEET, cadence=UNDECLARED) for agent in AGENTS}
         self.minds = {
             agent: AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
             for agent, window in self.windows.items()
@@ -102,4 +103,6 @@ def test_the_approver_of_a_restart_learns_that_the_worker_can_be_resumed() -> No
     [incident] = fleet.harness.council.incidents.values()
     assert incident.attempt.live is not None
     window = fleet.windows[AGENTS[0]]
-    assert "SIGCONT" in plan_warning(incident.attempt.live.plan, window, fleet.now_ms)
+    assert "SIGCONT" in " ".join(
+        specific_warnings(incident.attempt.live.plan, window, fleet.now_ms)
+    )

@@ -22,7 +22,8 @@ from engine.core.types import (
     RenewCertificate,
     RestartService,
 )
-from engine.incidents.views.plan_warnings import plan_warning
+from engine.incidents.views.plan_warnings import specific_warnings
+from engine.summary.guarded_phrases import irreversibility_warning
 from engine.telemetry.samples import LogObservation
 from tests.unit.agents.checked_site import DB, PROXY, WEB, Site
 from tests.unit.agents.deployed_site import DeployedSite
@@ -106,8 +107,10 @@ def test_agents_reject_another_disk_listing_or_size():
         replace(right, max_bytes=1 << 40),
     ]
     hypothesis = site.incidents[-1].attempt.live.plan.hypothesis
-    warning = plan_warning(site.incidents[-1].attempt.live.plan, site.windows[0], site.now_ms)
-    assert "cannot be undone" in warning
+    warning = " ".join(
+        specific_warnings(site.incidents[-1].attempt.live.plan, site.windows[0], site.now_ms)
+    )
+    assert "cannot be undone" in irreversibility_warning(site.incidents[-1].attempt.live.plan)
     assert "a.log.1" in warning
     assert DiskRemedy().assess(right, hypothesis, view) is AssessmentVerdict.ACCEPT
     assert {DiskRemedy().assess(it, hypothesis, view) for it in wrong} == {AssessmentVerdict.REJECT}

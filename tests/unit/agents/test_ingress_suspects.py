@@ -49,7 +49,7 @@ def test_the_end_of_a_chain_is_blamed_for_the_errors_that_its_callers_pass_on() 
     fail(site, 500)
     log(site, 30, {**lost, WEB: PASSED_ON, WORKER: PASSED_ON})
 
-    assert site.incidents[0].told_diagnosis.hypotheses[0].service == WIKI
+    assert site.incidents[0].last_diagnosis.hypotheses[0].service == WIKI
     assert WEB not in {it.service for it in site.actions}
 
 

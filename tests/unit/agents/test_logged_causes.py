@@ -5,7 +5,7 @@ import pytest
 
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ServiceName, SignalKind
-from engine.server.notifier.paging import escalation_alarms
+from engine.incidents.views.alarms import escalation_alarms
 from engine.symptoms.logged_causes import find_cause_line, logs_cause_repeatedly
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow

@@ -18,6 +18,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.diagnosis.scope import joined_subjects
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import AlertObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
@@ -44,7 +45,7 @@ class Crowd:
         self.harness.council = IncidentStateMachine(
             self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
-        self.windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
+        self.windows = {agent: SlidingWindow(FLEET, cadence=UNDECLARED) for agent in AGENTS}
         self.minds = {
             agent: AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
             for agent, window in self.windows.items()

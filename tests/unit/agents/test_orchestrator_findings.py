@@ -11,8 +11,8 @@ from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ChangeInitiator, FaultKind, ServiceChangeKind, ServiceName
 from engine.diagnosis.service_ranking import rank
+from engine.incidents.views.alarms import escalation_alarms
 from engine.integrations.kubernetes.binding import Kubernetes
-from engine.server.notifier.paging import escalation_alarms
 from engine.symptoms.orchestrator_findings import persistent_finding
 from tests.cluster_harness import DETECTION
 from tests.unit.agents.test_several_incidents import ActingSwarm

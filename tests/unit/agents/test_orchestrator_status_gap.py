@@ -9,6 +9,7 @@ from engine.consensus.cluster.fleet_manifest import (
 )
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import InstanceId, ServiceName
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import AlertObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, VERIFIER, ClusterHarness, signer_of
@@ -22,7 +23,7 @@ FLEET = Manifest("tiny", MANIFEST.objective, (ServiceSpec(ORDERS, "http", "1"),)
 def test_a_plan_is_proposed_once_the_orchestrator_responds_again() -> None:
     harness = ClusterHarness()
     harness.council = IncidentStateMachine(harness.genesis, harness.rules, FLEET, VERIFIER)
-    windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
+    windows = {agent: SlidingWindow(FLEET, cadence=UNDECLARED) for agent in AGENTS}
     minds = {
         agent: AgentPlanner(agent, signer_of(agent), harness.council, window, Memory())
         for agent, window in windows.items()

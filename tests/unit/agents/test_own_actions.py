@@ -33,7 +33,7 @@ from engine.core.types import (
     StartService,
 )
 from engine.incidents.views.commands import describe_plan_commands
-from engine.incidents.views.plan_warnings import plan_warning
+from engine.incidents.views.plan_warnings import specific_warnings
 from engine.platforms.observed_state import ObservedState
 from engine.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
@@ -391,7 +391,9 @@ def test_the_restart_of_a_worker_that_may_hold_a_job_always_asks(
 
     plan = waiting_plan(site)
     assert ("holds-job" in plan.approval_reasons) is (jobs != ())
-    assert ("app.export" in plan_warning(plan, site.windows[0], site.now_ms)) is bool(jobs)
+    assert (
+        "app.export" in " ".join(specific_warnings(plan, site.windows[0], site.now_ms))
+    ) is bool(jobs)
 
 
 def _busy(site: Site) -> None:

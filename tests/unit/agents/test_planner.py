@@ -39,6 +39,7 @@ from engine.core.types import (
     ServiceName,
     StepTimedOut,
 )
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import (
     AlertObservation,
     HealthCheckResult,
@@ -414,7 +415,7 @@ def test_an_incident_resolved_before_the_clock_was_set_back_hides_no_new_one() -
 
 def told_of(run: InstanceId, now_ms: int) -> SlidingWindow:
     """Return a window that has just received the current process instance of payments."""
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     status = ServiceStatus(PAYMENTS, True, run)
     window.add(StatusObservation(now_ms, FleetStatus((status,))))
     return window
@@ -439,7 +440,7 @@ def test_a_plan_whose_target_process_still_runs_is_not_outdated() -> None:
 
 
 def test_a_recovery_before_the_repair_is_not_credited_to_the_repair() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     window.add(HealthObservation(10_000, PAYMENTS, HealthCheckResult.UNWELL))
     window.add(HealthObservation(11_000, PAYMENTS, HealthCheckResult.WELL))
 
@@ -450,7 +451,7 @@ def test_a_recovery_before_the_repair_is_not_credited_to_the_repair() -> None:
 
 
 def test_a_passing_health_check_is_no_recovery_while_logged_requests_fail() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     window.add(HealthObservation(10_000, PAYMENTS, HealthCheckResult.UNWELL))
     window.add(HealthObservation(11_000, PAYMENTS, HealthCheckResult.WELL))
     for at_ms, failed in ((12_000, 0), (25_000, 5)):

@@ -46,6 +46,7 @@ from engine.symptoms.probe_evidence import (
     starting_services,
 )
 from engine.telemetry.adapters.synthetic_probe import ProbeSource, SyntheticProbe
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.records import LogRecord, SpanKind, TraceSpan
 from engine.telemetry.samples import (
@@ -82,7 +83,7 @@ class Eyes:
     """One agent's window. The orchestrator reports every second that all services are running."""
 
     def __init__(self, started_ms: int = BEGAN_MS - 3_600_000, site: Manifest = SITE) -> None:
-        self.window, self.now_ms = SlidingWindow(site, awaits_all=False), BEGAN_MS
+        self.window, self.now_ms = SlidingWindow(site, cadence=UNDECLARED), BEGAN_MS
         self.started_ms = dict.fromkeys((FRONT, APP, STORE), started_ms)
         self.asked = self.failed = self.late = self.busy_ms = 0
         self.waiting = dict.fromkeys(self.started_ms, 0)

@@ -30,6 +30,7 @@ from engine.core.types import (
 from engine.diagnosis.service_ranking import rank
 from engine.symptoms.routes import has_retrying_caller, removable_replicas
 from engine.symptoms.service_internals import internal_state
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import StatusObservation, UsageObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
@@ -149,7 +150,10 @@ def test_a_parameter_change_that_changes_nothing_and_permanent_load_shedding_are
 
 @pytest.mark.parametrize("is_own", [False, True])
 def test_a_cache_that_cannot_grow_is_neither_flushed_nor_restarted(is_own: bool) -> None:
-    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP, awaits_all=not is_own)
+    stream, window = (
+        SimulatedShop(seed=5),
+        SlidingWindow(SHOP, cadence=UNDECLARED if is_own else None),
+    )
     stream.live(60, window)
     filled(stream)
     stream.live(6, window)
@@ -183,7 +187,7 @@ def test_a_caller_whose_retries_are_off_causes_no_retry_storm(retries: str, expe
 def test_a_recent_reading_of_the_current_process_shows_that_its_files_are_used_up(
     share: float, started_ms: int, age_ms: int, expected: bool
 ) -> None:
-    window, now_ms = SlidingWindow(SHOP, awaits_all=False), 60_000 + age_ms
+    window, now_ms = SlidingWindow(SHOP, cadence=UNDECLARED), 60_000 + age_ms
     window.add(UsageObservation(60_000, CART, SignalKind.FILES, share))
     status = ServiceStatus(CART, True, InstanceId(7, started_ms, "1.0.0"))
     window.add(StatusObservation(now_ms, FleetStatus((status,))))

@@ -12,7 +12,6 @@ from engine.agents.fixes.remedy import IncidentView
 from engine.agents.verify.steps import CLEARANCE_MS
 from engine.agents.verify.verification import is_over
 from engine.changes.model import ChangeReadings
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine import IncidentStatus
@@ -36,6 +35,7 @@ from engine.remediation.actuator.authorization import authorization_objection
 from engine.server.operators.operator_commands import OperatorCommandRouter
 from engine.stream.commands import DisplayedPlan, Operator
 from tests.cluster_harness import AGENTS, OPERATOR, VERIFIER, signer_of
+from tests.memory_bus import MemoryBus
 from tests.unit.agents.checked_site import PROXY
 from tests.unit.agents.several_hosts import Hosts
 from tests.unit.remediation.actuator.fake_orchestrator import FIRST

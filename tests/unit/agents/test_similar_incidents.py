@@ -21,7 +21,6 @@ from engine.core.types import (
 )
 from engine.diagnosis.similar_incidents import MAX_WEIGHT, weigh_by_history
 from engine.incidents.postmortem.wording import describe_reason
-from engine.incidents.views.operation_text import evidence_in_words
 from tests.cluster_harness import ANOMALY, CATALOG, CHECKOUT, DETECTION, PAYMENTS, ClusterHarness
 from tests.shop_stream import ServiceImpairment
 from tests.unit.agents.test_several_incidents import ActingSwarm
@@ -69,7 +68,7 @@ def test_a_second_similar_incident_is_diagnosed_with_more_confidence_and_gives_t
     assert seen == SEEN
     assert incident_in(remembered) == CHECKOUT
     assert describe_reason(remembered) == f"similar to {CHECKOUT}, which had this cause"
-    assert evidence_in_words(remembered).startswith(f"like {CHECKOUT} +0.")
+    assert 0 < remembered.weight_permille < 1_000
 
 
 def test_agents_that_applied_the_same_log_have_the_same_history() -> None:

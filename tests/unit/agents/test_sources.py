@@ -23,6 +23,7 @@ from engine.core.types import (
     SymptomSourcesCited,
     SymptomSourcesCleared,
 )
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.firing_alerts import DEFAULT_REPEAT_INTERVAL_MS, LATE_MS
 from engine.telemetry.samples import (
     AlertObservation,
@@ -49,7 +50,7 @@ class Fleet:
             self.start(agent)
 
     def start(self, agent) -> None:
-        window = SlidingWindow(MANIFEST, awaits_all=False)
+        window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
         mind = AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
         self.minds[agent] = (mind, window)
 
@@ -217,7 +218,7 @@ def test_a_manual_change_to_a_service_is_recorded_in_the_log_once() -> None:
 def test_a_service_suppressed_for_manual_work_does_not_count_as_healthy(
     kind: SourceKind, state: ProcessLifecycleState
 ) -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     gone = ProcessLifecycle(state, BEGAN_MS, Who.PERSON)
     run = ServiceStatus(PAYMENTS, False, InstanceId(7, BEGAN_MS, "1"), life=gone)
     window.add(LinkObservation(BEGAN_MS, USERS, PAYMENTS, requests=1, errors=0))

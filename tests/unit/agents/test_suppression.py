@@ -36,6 +36,7 @@ from engine.core.types import (
 from engine.diagnosis.service_ranking import rank
 from engine.platforms.observed_state import ObservedState
 from engine.symptoms.suppression import is_plan_blocked, restart_block_reason
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import (
     HealthCheckResult,
     HealthObservation,
@@ -62,7 +63,7 @@ class Site:
 
     def __init__(self, *, has_health: bool = True) -> None:
         self.has_health = has_health
-        self.window = SlidingWindow(FLEET, awaits_all=False)
+        self.window = SlidingWindow(FLEET, cadence=UNDECLARED)
         self.now_ms = T
         self.failed = self.asked = 0
         self.run = 1
@@ -308,7 +309,7 @@ def test_no_agent_accepts_a_restart_of_a_service_that_is_restarting_by_itself() 
 def test_a_completed_job_is_not_run_again() -> None:
     job = ServiceName("report")
     fleet = replace(FLEET, service=(*FLEET.service, ServiceSpec(job, "http", "1", job=True)))
-    window = SlidingWindow(fleet, awaits_all=False)
+    window = SlidingWindow(fleet, cadence=UNDECLARED)
     now_ms = T
     for _ in range(15):
         now_ms += 1_000
@@ -382,7 +383,7 @@ def test_a_startup_dependency_on_a_job_is_not_a_call() -> None:
 
 
 def test_a_service_that_responded_before_its_process_was_reported_is_not_starting() -> None:
-    window = SlidingWindow(FLEET, awaits_all=False)
+    window = SlidingWindow(FLEET, cadence=UNDECLARED)
     life = ProcessLifecycle(ProcessLifecycleState.STARTING, T, up_ms=T + 1_000)
     window.add(HealthObservation(T + 5_000, STORE, HealthCheckResult.WELL, 5))
 
@@ -428,7 +429,7 @@ def test_a_job_that_is_always_starting_does_not_suppress_other_services(
 ) -> None:
     job = ServiceName("report")
     fleet = replace(FLEET, service=(*FLEET.service, ServiceSpec(job, "", "1", job=True)), call=())
-    window = SlidingWindow(fleet, awaits_all=False)
+    window = SlidingWindow(fleet, cadence=UNDECLARED)
     for second in range(120):
         now_ms = T + 1_000 * second
         into_s = second % 20

@@ -11,6 +11,7 @@ from engine.core.types import ServiceName, SignalKind
 from engine.diagnosis.service_ranking import rank
 from engine.symptoms.recovery import has_recovered
 from engine.telemetry.active_anomalies import ActiveAnomaly
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import RelayMarker
 from engine.telemetry.sliding_window import SlidingWindow
@@ -39,7 +40,7 @@ def window(kind: SignalKind, metric: str = "") -> SlidingWindow:
     """Return a window that has only metrics and spans, with one confirmed anomaly."""
     found = SlidingWindow(
         FLEET,
-        awaits_all=False,
+        cadence=UNDECLARED,
         watch=StubDetector([ActiveAnomaly(PAY, kind, metric, 0.98, SINCE_S)]),
     )
     found.remember(MetricPoint(NOW_S - 600.0, PAY, "cpu_pct", 20.0))

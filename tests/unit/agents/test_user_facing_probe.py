@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.incidents.views.fleet import service_rows
 from engine.stream.state import Health
+from engine.telemetry.cadence import UNDECLARED, cadence_of
 from engine.telemetry.samples import LinkObservation, Observation, StatusObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.cluster_harness import DETECTION, MANIFEST, PAYMENTS
@@ -38,7 +39,7 @@ def test_a_failing_probe_opens_an_incident_that_resolves_only_when_the_probe_pas
     swarm = ActingSwarm()
     swarm.stream = OnlyAPage(seed=3, manifest=MANIFEST)
     for window in swarm.windows.values():
-        window.awaits_all = False
+        window.cadence, window.is_rehearsal = UNDECLARED, False
     swarm.live(90)
     assert swarm.incidents == []
 
@@ -57,7 +58,7 @@ def test_a_service_failing_its_check_during_user_impact_is_marked_broken_and_res
     swarm = ActingSwarm()
     swarm.stream = OnlyAPage(seed=3, manifest=MANIFEST)
     for window in swarm.windows.values():
-        window.awaits_all = False
+        window.cadence, window.is_rehearsal = UNDECLARED, False
     swarm.live(90)
     now_ms = swarm.stream.now_ms
     hangs = OrchestratorFinding(
@@ -84,7 +85,7 @@ def test_another_incident_does_not_resolve_one_while_users_are_still_affected(
     if not is_counted:
         swarm.stream = OnlyAPage(seed=3, manifest=MANIFEST)
     for window in swarm.windows.values():
-        window.awaits_all = is_counted
+        window.cadence, window.is_rehearsal = cadence_of(is_demo=is_counted), is_counted
     swarm.live(90)
     swarm.stream.harm[GATEWAY] = ServiceImpairment(error_share=1.0)
     swarm.live(50)

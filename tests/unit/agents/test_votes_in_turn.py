@@ -6,6 +6,7 @@ from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.types import Policy, ServiceName
 from engine.symptoms.probe_evidence import incident_probe_targets, starting_services
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.probe_schedule import (
     CancelCheckRequest,
     CheckCompletion,
@@ -57,7 +58,7 @@ class AskingSwarm(ActingSwarm):
         }
         self.pages = dict.fromkeys(AGENTS, (0, 0))
         for window in self.windows.values():
-            window.awaits_all = False
+            window.cadence, window.is_rehearsal = UNDECLARED, False
 
     def live(self, seconds: int, thinking=AGENTS) -> None:
         for _ in range(seconds):

@@ -21,7 +21,7 @@ from engine.checks.sites.catalogue import (
 from engine.checks.tracking import with_chain
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.core.types import IncidentDiagnosed, PlanProposed
-from engine.incidents.views.plan_warnings import plan_warning
+from engine.incidents.views.plan_warnings import specific_warnings
 from engine.incidents.views.situation import troubles
 from engine.incidents.views.timeline_fields import title_of
 from engine.notify.channels.discord import render_discord_message
@@ -201,6 +201,6 @@ def test_the_command_that_resumes_a_service_is_shown_only_until_the_incident_clo
     summary = outage(server, "walk.suspended", WEB, is_confirmed=True, is_repair=True)
     command = "getent ahosts mail.internal"
     plan = replace(restart(), actions=(replace(restart().actions[0], service=WEB),))
-    assert command in plan_warning(plan, server.windows[0], server.now_ms)
+    assert command in " ".join(specific_warnings(plan, server.windows[0], server.now_ms))
     assert all_hops(summary)[-1] == f"Next: {command}"
     assert command not in " ".join(all_hops(replace(summary, is_over=True)))

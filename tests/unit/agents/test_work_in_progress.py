@@ -27,6 +27,7 @@ from engine.core.types import (
 from engine.integrations.docker.replicas import findings
 from engine.integrations.docker.state import DockerContainer, state_from_docker
 from engine.platforms.observed_state import ObservedState
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import (
     HealthCheckResult,
     HealthObservation,
@@ -52,7 +53,7 @@ class Site:
 
     def __init__(self) -> None:
         self.harness, self.now_ms = ClusterHarness(), BEGAN_MS
-        self.windows = [SlidingWindow(MANIFEST, awaits_all=False) for _ in AGENTS]
+        self.windows = [SlidingWindow(MANIFEST, cadence=UNDECLARED) for _ in AGENTS]
         self.minds = [
             AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
             for agent, window in zip(AGENTS, self.windows, strict=True)

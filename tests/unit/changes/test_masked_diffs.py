@@ -3,6 +3,7 @@
 import random
 import string
 import time
+from contextlib import closing
 from pathlib import Path
 
 import msgspec
@@ -12,7 +13,7 @@ from engine.changes.diffs import MAX_DIFF_LINES, NOT_SHOWN, masked_diff, showabl
 from engine.changes.masking import mask_prose
 from engine.changes.observer import ContentFormat, Part, PartsReading
 from engine.changes.settings import ChangesConfig
-from engine.changes.store.change_log import add_change, read_changes
+from engine.changes.store.change_log import ChangeLog, read_changes
 from engine.changes.store.stored_tracker import StoredTracker
 from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeKind
@@ -162,7 +163,8 @@ def test_no_planted_secret_appears_in_any_output(seed: int, tmp_path: Path) -> N
         stored.save()
     _, changes = stored.undelivered(1 << 20)
     for change in changes:
-        add_change(tmp_path / "changes.sqlite", change)
+        with closing(ChangeLog(tmp_path / "changes.sqlite")) as change_log:
+            change_log.add(change)
     state = stored.tracker.state_of("shop", ())
     public = msgspec.json.encode((changes, state, stored.gaps()))
     public += (tmp_path / "changes.sqlite").read_bytes()
@@ -367,7 +369,8 @@ def test_a_token_in_a_diff_that_an_earlier_release_stored_is_masked(tmp_path: Pa
     _, (change,) = stored.undelivered(1 << 20)
     stored.close()
     old_diff = "+PUSH_URL=https://status.example.org/api/push/k3j9xqwe\n WORKERS=2"
-    add_change(tmp_path / "log", msgspec.structs.replace(change, diff=old_diff))
+    with closing(ChangeLog(tmp_path / "log")) as change_log:
+        change_log.add(msgspec.structs.replace(change, diff=old_diff))
 
     (found,) = read_changes(tmp_path / "log")
 

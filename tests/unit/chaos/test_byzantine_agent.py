@@ -19,7 +19,6 @@ from chaos.drill.byzantine_agent import (
 )
 from chaos.drill.environment import ByzantineAgentSpec
 from chaos.drill.verdict import quarantine_failure
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.committee import Committee
 from engine.consensus.evidence import conflict
 from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
@@ -43,6 +42,7 @@ from tests.cluster_harness import (
     ClusterHarness,
     signer_of,
 )
+from tests.memory_bus import MemoryBus
 from tests.unit.chaos.test_report import PASSED
 
 STAMP = bytes(8)

@@ -10,7 +10,6 @@ import pytest
 
 from engine.cli import CommandError, accept_invitation
 from engine.cli.accept_invitation import accept, forget
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, decode
@@ -34,6 +33,7 @@ from engine.stream.remote_listener import read_remote_listener_status, request_r
 from engine.stream.saved_engines import SavedEngine, SavedEngines
 from engine.stream.wire import CommandReply, SignedCommand
 from tests.cluster_harness import OPERATOR, VERIFIER, ClusterHarness
+from tests.memory_bus import MemoryBus
 from tests.until import until
 
 ANA = AuthorId("ana")

@@ -4,11 +4,11 @@ import asyncio
 from collections.abc import Collection
 from pathlib import Path
 
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.runtime import ApplicationState, ReplicaRuntime
 from engine.core.clock import SystemClock
 from engine.core.types import AgentId, LedgerEntry
+from tests.memory_bus import MemoryBus
 from tests.unit.consensus.speaking import Speaker
 
 

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 
 import pytest
 
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.cluster.quorum import NEW_VIEW_BYTES, max_view_change_bytes
 from engine.consensus.effects import Broadcast, Effect, PacketTrace, ReportEvidence, Send, Submit
 from engine.consensus.evidence import MAX_EVIDENCE_BYTES
@@ -26,6 +25,7 @@ from engine.consensus.messages import (
 from engine.consensus.serving import MAX_RESPONSE_BYTES, EntryServer
 from engine.consensus.settings import ConsensusSettings, settings_for
 from engine.core.types import AgentId, AuthorId, LedgerEntry
+from tests.memory_bus import MemoryBus
 from tests.unit.consensus.backup import Backup
 from tests.unit.consensus.speaking import Speaker
 

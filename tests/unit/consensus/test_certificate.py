@@ -6,10 +6,10 @@ import msgspec
 import pytest
 
 from engine.consensus.commit_certificate import InvalidProof, check_entry, seal_from, verify_seal
-from engine.consensus.digests import chain_after
 from engine.consensus.messages import ReplicaStatusMessage
 from engine.core.types import LedgerEntry
 from tests.forgery import with_forged_signature
+from tests.ledgers import chain_after
 from tests.unit.consensus.speaking import Speaker
 
 CHAIN, OTHER = bytes([1] * 32), bytes([2] * 32)

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from engine.consensus.announce import EntryAnnouncement, LedgerFetch
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.client import MAX_WAITING, Overloaded, Submitter
 from engine.consensus.clients import ClientTable
 from engine.consensus.cluster.epoch_changes import EpochChanges, claim
@@ -41,6 +40,7 @@ from engine.core.types import (
 )
 from lab.simulator.members import OPERATOR, Members
 from tests.forgery import with_forged_signature
+from tests.memory_bus import MemoryBus
 from tests.unit.consensus.one import One
 from tests.unit.consensus.speaking import Speaker
 from tests.until import until
@@ -132,9 +132,9 @@ async def test_a_restarted_replica_resumes_where_it_stopped(four: Four) -> None:
         four.start(late)
 
         await until(lambda: four.stores[late].head == four.stores[four.members.ids[0]].head)
-        more = asyncio.create_task(four.runtimes[late].executed_more())
+        caught_up = four.stores[late].head[0]
         await submitter.submit(_freeze("after"))
-        await more
+        await until(lambda: four.stores[late].head[0] > caught_up)
 
 
 async def test_a_submission_can_be_handed_to_a_replica_directly(four: Four) -> None:

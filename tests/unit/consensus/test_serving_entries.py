@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.messages import Entries
 from engine.consensus.serving import EntryServer
 from engine.core.codec import decode
 from engine.core.types import AgentId, AuthorId, LedgerEntry
+from tests.memory_bus import MemoryBus
 
 
 class Gone:

@@ -16,6 +16,7 @@ from engine.incidents.views import Projection
 from engine.stream.connection import Connected, StateReceived
 from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.wire import StateSnapshot
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import LinkObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from engine.telemetry.source_register import SourceRegister
@@ -33,7 +34,7 @@ def after(*answers: tuple[int, int], tried: Iterable[AgentProbeReport] = ()) -> 
     register = SourceRegister()
     register.add("promise to users")
     manifest = replace(MANIFEST, call=tuple(it for it in MANIFEST.call if MANIFEST.spec(it.caller)))
-    window = SlidingWindow(manifest, awaits_all=False)
+    window = SlidingWindow(manifest, cadence=UNDECLARED)
     projection = Projection(ClusterHarness().council, window, register=register)
     state = projection.state(NOW_MS)
     errors = busy_ms = 0
@@ -181,7 +182,7 @@ def test_new_user_impact_takes_priority_over_the_earlier_selection() -> None:
 
 
 def test_a_success_from_minutes_ago_is_shown_as_no_data() -> None:
-    window = SlidingWindow(replace(MANIFEST, call=()), awaits_all=False)
+    window = SlidingWindow(replace(MANIFEST, call=()), cadence=UNDECLARED)
     window.add(LinkObservation(NOW_MS - 6_000, USERS, GATEWAY, 1, 0, 0, 80))
     window.add(LinkObservation(NOW_MS, USERS, GATEWAY, 2, 0, 0, 160))
     projection = Projection(ClusterHarness().council, window)

@@ -33,24 +33,21 @@ from engine.core.types import (
     IncidentStep,
     ServiceName,
 )
+from engine.incidents.views.alarms import (
+    DeadManAlarm,
+    escalation_alarms,
+)
 from engine.notify import journal
-from engine.notify.engine_status import NotificationStage, OpenProblem
+from engine.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
 from engine.notify.journal import DeliveryJournal
 from engine.notify.settings import NotifierProcessConfig, NotifyConfig
 from engine.server.notifier.notifier_process import Notifier
-from engine.server.notifier.paging import (
-    DeadManAlarm,
-    EscalationAlarm,
-    HandOver,
-    escalation_alarms,
-)
-from tests.cluster_harness import CHECKOUT, DIAGNOSIS, PAYMENTS, ClusterHarness, make_genesis
+from tests.cluster_harness import CHECKOUT, DIAGNOSIS, PAYMENTS, ClusterHarness
 from tests.unit.notify.notifier_harness import BEGAN_MS, SIGNER, VirtualClock, situation
 from tests.until import until
 
 ALARM = EscalationAlarm("shop/checkout#1", "handed-over", "nothing left", "shop/checkout#1", 4)
 OTHER = EscalationAlarm("shop/checkout#2", "handed-over", "nothing left", "shop/checkout#2", 1)
-GENESIS = make_genesis()
 
 
 def writer(path: Path, code: int = 0) -> EscalationConfig:
@@ -448,36 +445,6 @@ def test_doctor_reports_the_escalation_target_if_one_is_configured() -> None:
 
     assert found.detail.endswith("main.py notify test handover")
     assert not list(examine_handover(EscalationConfig()))
-
-
-# --- released API ---------------------------------------------------------------------------------
-
-
-async def test_the_released_class_sends_each_alarm_once(tmp_path: Path) -> None:
-    told, record = tmp_path / "told", tmp_path / "record"
-    record.write_text('{"id":"old","outcome":"","at_ms":1}\n')
-    hand = HandOver(writer(told), record, GENESIS)
-    await hand.tell([ALARM], 1)
-    await hand.tell([ALARM], 2)
-    old = msgspec.structs.replace(ALARM, id="old")
-
-    await HandOver(writer(told), record, GENESIS).tell([old, ALARM, OTHER], 3)
-
-    assert [message["at_ms"] for message in received(told)] == [1, 3]
-    assert received(told)[0]["cluster"] == GENESIS.cluster.hex()[:12]
-    assert (hand.notices, hand.is_stuck) == (("shop/checkout#1: escalation delivered",), False)
-
-
-async def test_the_released_class_reports_failed_deliveries(tmp_path: Path) -> None:
-    failing = HandOver(EscalationConfig(("/no/such/program",)), tmp_path / "one", GENESIS)
-    nobody = HandOver(EscalationConfig(), tmp_path / "other", GENESIS)
-
-    for hand in (failing, nobody):
-        await hand.tell([ALARM], 7)
-
-    assert failing.is_stuck
-    assert "escalation NOT delivered" in failing.notices[0]
-    assert "no channel is configured in [handover]" in nobody.notices[0]
 
 
 # --- channels in the policy -----------------------------------------------------------------------

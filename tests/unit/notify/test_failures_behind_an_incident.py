@@ -19,6 +19,7 @@ from engine.notify.grouping import NotificationGrouper
 from engine.notify.novelty import AlarmCauses, CauseHistory, FailureHistory
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import UserImpact
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.probe_failures import CERTIFICATE_EXPIRED, TIMEOUT
 from engine.telemetry.samples import (
     USERS,
@@ -54,7 +55,7 @@ class Site(LoggedFleet):
 
     def __init__(self) -> None:
         super().__init__()
-        self.window, self.board = SlidingWindow(MANIFEST, awaits_all=False), NotificationGrouper()
+        self.window, self.board = SlidingWindow(MANIFEST, cadence=UNDECLARED), NotificationGrouper()
         self.users, self.asked, self.failed, self.revision = Users(), 0, 0, 0
         self.opened_ms: dict = {}
         self.live(200)

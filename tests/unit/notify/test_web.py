@@ -31,18 +31,15 @@ from engine.summary.formatting import describe_page
 from engine.summary.model import PagingEvent, ResponderNote
 from engine.web import server
 from engine.web.curve import MAX_POINTS, UNKNOWN, FailureRateCurve
+from engine.web.layout import render_page
 from engine.web.links import ALL, PageLinkSigner
 from engine.web.page_data import IncidentPageData, IncidentPageStore
-from engine.web.rendering import (
-    ANONYMOUS_VIEWER,
-    PageViewer,
-    render_incident_list,
-    render_incident_page,
-)
+from engine.web.rendering import PageViewer, notification_list_page, notification_page
 from engine.web.site import IncidentPageRequest, Site
 from tests.unit.notify.notifier_harness import BEGAN_MS, NotifierHarness, notifier_harness, trouble
 from tests.until import until
 
+ANONYMOUS_VIEWER = PageViewer()
 PUBLIC = "https://incidents.example.com/ic"
 LINES = (f'public_url = "{PUBLIC}"', 'listen = "127.0.0.1:0"')
 DAY_MS = 86_400_000
@@ -105,7 +102,8 @@ def test_any_text_is_displayed_and_has_no_effect(text: str, reader: PageViewer) 
     reader = reader._replace(person=text) if reader.person else reader
 
     plain, hostile = (
-        Tags(render_incident_page(sheet(it), reader, BEGAN_MS, UTC)) for it in ("payments", text)
+        Tags(render_page(notification_page(sheet(it), reader, BEGAN_MS, UTC)))
+        for it in ("payments", text)
     )
 
     assert hostile.tags == plain.tags
@@ -119,7 +117,9 @@ def test_any_text_is_displayed_and_has_no_effect(text: str, reader: PageViewer) 
 
 def test_the_page_reloads_while_the_incident_is_open_and_nobody_is_typing() -> None:
     def reloads(found: IncidentPageData, reader: PageViewer = ANONYMOUS_VIEWER) -> bool:
-        return 'http-equiv="refresh"' in render_incident_page(found, reader, BEGAN_MS, UTC)
+        return 'http-equiv="refresh"' in render_page(
+            notification_page(found, reader, BEGAN_MS, UTC)
+        )
 
     assert reloads(sheet())
     assert not reloads(sheet(), PageViewer("ana", writes=True))
@@ -130,7 +130,9 @@ def test_the_page_of_a_plan_says_what_its_button_does_and_where_one_approves() -
     until_ms = BEGAN_MS + 900_000
     asks = sheet(stage=NotificationStage.ASKS, waits_until_ms=until_ms)
 
-    text = Tags(render_incident_page(asks, PageViewer("ana", fresh="f" * 32), BEGAN_MS, UTC)).text
+    text = Tags(
+        render_page(notification_page(asks, PageViewer("ana", fresh="f" * 32), BEGAN_MS, UTC))
+    ).text
 
     assert "Acknowledge only stops the paging; it does not approve the plan." in text
     assert (
@@ -141,23 +143,31 @@ def test_the_page_of_a_plan_says_what_its_button_does_and_where_one_approves() -
 
 def test_the_page_says_since_when_users_are_served_again() -> None:
     text = Tags(
-        render_incident_page(sheet(well_since_ms=BEGAN_MS + 4_000), ANONYMOUS_VIEWER, BEGAN_MS, UTC)
+        render_page(
+            notification_page(
+                sheet(well_since_ms=BEGAN_MS + 4_000), ANONYMOUS_VIEWER, BEGAN_MS, UTC
+            )
+        )
     ).text
 
     assert f"succeeded again since {format_time_of_day(BEGAN_MS, UTC)}" in text
 
 
 def test_a_silent_engine_is_reported() -> None:
-    assert "has not reported" not in render_incident_page(
-        sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 5_000, UTC
+    assert "has not reported" not in render_page(
+        notification_page(sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 5_000, UTC)
     )
-    assert "has not reported" in render_incident_page(
-        sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 60_000, UTC
+    assert "has not reported" in render_page(
+        notification_page(sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 60_000, UTC)
     )
     # Without recent data the page must not report that all is healthy.
-    assert "No open incidents" in render_incident_list([], BEGAN_MS, "ana", BEGAN_MS + 5_000, UTC)
+    assert "No open incidents" in render_page(
+        notification_list_page([], BEGAN_MS, "ana", BEGAN_MS + 5_000, UTC)
+    )
     for known_ms in (0, BEGAN_MS - 60_000):
-        assert "No open incidents" not in render_incident_list([], known_ms, "ana", BEGAN_MS, UTC)
+        assert "No open incidents" not in render_page(
+            notification_list_page([], known_ms, "ana", BEGAN_MS, UTC)
+        )
 
 
 def test_a_curve_has_few_points_however_long_it_lasts_and_keeps_its_gaps() -> None:
@@ -194,7 +204,7 @@ def test_the_curve_has_a_matching_text_description(subject: str, permille: int, 
     curve = FailureRateCurve().after(BEGAN_MS, 0).after(BEGAN_MS + 60_000, permille)
     found = replace(sheet(), subject=subject, curve=curve)
 
-    assert said in Tags(render_incident_page(found, ANONYMOUS_VIEWER, BEGAN_MS, UTC)).text
+    assert said in Tags(render_page(notification_page(found, ANONYMOUS_VIEWER, BEGAN_MS, UTC))).text
 
 
 def test_a_disk_that_cannot_be_read_does_not_make_open_incidents_vanish() -> None:

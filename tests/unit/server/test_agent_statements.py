@@ -7,6 +7,7 @@ from engine.core.types import AgentProbeReport, ServiceName
 from engine.incidents.views import Projection
 from engine.server.engine import Engine
 from engine.stream.state import Health
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import LinkObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, ClusterHarness
@@ -20,7 +21,7 @@ NOW_MS = 1_800_000_000_000
 def test_probe_results_are_accepted_only_from_the_agent_itself(
     speakers: tuple[str, ...], health: Health
 ) -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     window.add(LinkObservation(NOW_MS, USERS, "gateway", requests=1, errors=0))
     engine = object.__new__(Engine)
     engine._projection = Projection(ClusterHarness().council, window)

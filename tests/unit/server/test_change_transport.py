@@ -25,7 +25,6 @@ from engine.changes.store.change_log import (
 from engine.changes.store.stored_tracker import StoredTracker
 from engine.checks.acceptance import ACCEPTED
 from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
@@ -54,6 +53,7 @@ from engine.server.nodes.reports import NodeTelemetryReport, encode_observations
 from engine.telemetry.samples import ChangesObservation, Observation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness, charter_with
+from tests.memory_bus import MemoryBus
 
 CLOCK = SystemClock()
 OTHER = ServiceName("gateway")

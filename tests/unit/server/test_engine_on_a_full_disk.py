@@ -7,9 +7,8 @@ from typing import cast
 import pytest
 
 from engine.consensus.announce import EntryAnnouncement
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.bus.nats import NatsBus
-from engine.consensus.ledger.reading import read_database
+from engine.consensus.ledger.reading import open_database
 from engine.core.clock import SystemClock
 from engine.core.codec import encode
 from engine.core.net.access import ListenConfig
@@ -19,6 +18,7 @@ from engine.notify.engine_status import EngineStatusReport
 from engine.server.engine import Engine
 from tests.cluster_harness import AGENTS, CHECKOUT, MANIFEST, ClusterHarness
 from tests.disk_faults import faulty_disk
+from tests.memory_bus import MemoryBus
 from tests.unit.consensus.ledger.ledger_writer import Notary
 from tests.until import until
 
@@ -55,7 +55,7 @@ async def test_the_notifier_learns_of_an_incident_that_the_engine_cannot_store(
         assert sent[-1].entries_missing
         assert sent[-1].is_catching_up  # No agent has confirmed where the ledger ends.
         await until(lambda: not sent[-1].ledger)
-        assert list(read_database(paths.engine_ledger).entries) == entries
+        assert list(open_database(paths.engine_ledger).whole().entries) == entries
     finally:
         running.cancel()
         await asyncio.wait([running])

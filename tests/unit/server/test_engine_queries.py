@@ -9,9 +9,8 @@ import pytest
 from msgspec.structs import asdict
 
 from engine.consensus.announce import EntryAnnouncement
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.bus.nats import NatsBus
-from engine.consensus.ledger.reading import read_database
+from engine.consensus.ledger.reading import open_database
 from engine.core.clock import SystemClock
 from engine.core.codec import encode
 from engine.core.net.access import ListenConfig
@@ -39,6 +38,7 @@ from engine.stream.query_client import ReplayQueries
 from engine.stream.state import ScreenState, SloRow
 from engine.summary.impact import ImpactTracker
 from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, ClusterHarness, restart
+from tests.memory_bus import MemoryBus
 from tests.unit.consensus.ledger.ledger_writer import Notary
 from tests.unit.incidents.views.test_projection import DIAGNOSIS_SAID
 from tests.unit.stream.recording_client import RecordingClient
@@ -138,7 +138,9 @@ async def test_a_closed_incident_comes_from_the_ledger(tmp_path):
     harness.run_to_acted(restart())
     harness.recover()
     async with running(paths, harness) as (_, client):
-        await until(lambda: len(read_database(paths.engine_ledger).entries) == len(harness.log))
+        await until(
+            lambda: len(open_database(paths.engine_ledger).whole().entries) == len(harness.log)
+        )
         history = await client.link.queries.history(HistoryQuery(7))
         details = await client.link.queries.incident(IncidentQuery(CHECKOUT))
 

@@ -33,6 +33,7 @@ from engine.server.views.incident_logs import IncidentLogs
 from engine.stream.state import ScreenState
 from engine.telemetry import log_example_store
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.log_example_store import FILE_NAME, LogExampleStore, read_examples
 from engine.telemetry.log_examples import LogExample
@@ -77,7 +78,7 @@ class LogPipeline:
 
     def __init__(self, directory: Path) -> None:
         self.harness, self.clock = ClusterHarness(), VirtualClock()
-        self.window = SlidingWindow(MANIFEST, awaits_all=False)
+        self.window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
         self.ledger = directory / "ledger.sqlite"
         self.logs = IncidentLogs(self.ledger, self.harness.council, self.clock)
 

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import SystemClock
 from engine.core.codec import decode, encode
@@ -18,6 +17,7 @@ from engine.stream.commands import DisplayedPlan, Operator
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.wire import ABOUT_REQUEST, CommandReply, SignedCommand
 from tests.cluster_harness import CHECKOUT, OPERATOR, STRANGER, VERIFIER, ClusterHarness, signer_of
+from tests.memory_bus import MemoryBus
 
 SHOWN = DisplayedPlan(CHECKOUT, 3, "ab" * 32, 1_000_000)
 

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from engine.cli import CommandError
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.certificate import plan_digest
@@ -56,6 +55,7 @@ from tests.cluster_harness import (
     ClusterHarness,
     restart,
 )
+from tests.memory_bus import MemoryBus
 from tests.unit.agents.checked_site import WEB, Site
 from tests.unit.agents.test_manual_actions import BOT, escalate_lock, newest
 from tests.unit.server.nodes.instance import Instance

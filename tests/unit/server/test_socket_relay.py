@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.bus.server import bus_permissions
 from engine.consensus.bus.subjects import matches
 from engine.core.codec import encode
@@ -19,6 +18,7 @@ from engine.core.signing import Ed25519Signer
 from engine.server.delivery import socket_relay
 from engine.server.delivery.check_socket import MAX_CLIENTS
 from engine.server.delivery.socket_relay import Frame, export_sockets, mirror_sockets
+from tests.memory_bus import MemoryBus
 from tests.until import until
 
 pytestmark = pytest.mark.timeout(30)

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from engine.stream.sending import SEND_BATCH, SequentialSender
+from engine.stream.sending import SEND_BATCH, send_frame
 
 Pair = tuple[socket.socket, socket.socket]
 FRAME = bytes(range(256)) * 16
@@ -61,7 +61,7 @@ def test_a_frame_reaches_every_socket_whole(connected: Callable[[], Pair]) -> No
     for number in range(30):
         crowd = pairs[: 1 + number * 41 % SEND_BATCH]
         frame = bytes((number,)) + FRAME
-        assert SequentialSender().send(_numbers(crowd), frame) == [len(frame)] * len(crowd)
+        assert send_frame(_numbers(crowd), frame) == [len(frame)] * len(crowd)
         assert all(_read(client, len(frame)) == frame for _, client in crowd)
 
 
@@ -72,7 +72,7 @@ def test_a_send_that_does_not_fit_is_partial_and_does_not_block(
     server.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
     giant = os.urandom(16 << 20)
 
-    (taken,) = SequentialSender().send([server.fileno()], giant)
+    (taken,) = send_frame([server.fileno()], giant)
 
     assert 0 < taken < len(giant)
     assert _read(client, taken) == giant[:taken]
@@ -82,7 +82,7 @@ def test_a_full_socket_takes_nothing(connected: Callable[[], Pair]) -> None:
     server, client = connected()
     written = _fill(server, client)
 
-    assert SequentialSender().send([server.fileno()], FRAME) == [-errno.EAGAIN]
+    assert send_frame([server.fileno()], FRAME) == [-errno.EAGAIN]
     assert _read(client, written) == bytes(written)
     client.setblocking(False)
     with pytest.raises(BlockingIOError):
@@ -94,8 +94,8 @@ def test_a_peer_that_has_gone_is_an_error_and_no_signal(connected: Callable[[], 
     client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
     client.close()  # This sends a reset, which arrives before the call returns.
 
-    (first,) = SequentialSender().send([server.fileno()], FRAME)
-    (second,) = SequentialSender().send([server.fileno()], FRAME)
+    (first,) = send_frame([server.fileno()], FRAME)
+    (second,) = send_frame([server.fileno()], FRAME)
 
     assert first == -errno.ECONNRESET
     assert second == -errno.EPIPE
@@ -105,7 +105,7 @@ def test_a_descriptor_that_is_not_an_open_socket_is_an_error() -> None:
     with socket.socket() as unconnected:
         closed = os.dup(unconnected.fileno())
         os.close(closed)
-        found = SequentialSender().send([closed, unconnected.fileno()], FRAME)
+        found = send_frame([closed, unconnected.fileno()], FRAME)
 
     assert found == [-errno.EBADF, -errno.EPIPE]
 
@@ -119,7 +119,7 @@ def test_each_socket_in_a_mixed_batch_gets_its_own_result(connected: Callable[[]
             client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
             client.close()
 
-    taken = SequentialSender().send(_numbers(pairs), FRAME)
+    taken = send_frame(_numbers(pairs), FRAME)
 
     assert taken == [len(FRAME), -errno.EAGAIN, len(FRAME), -errno.ECONNRESET] * (SEND_BATCH // 4)
     assert all(_read(client, len(FRAME)) == FRAME for _, client in pairs[::2])

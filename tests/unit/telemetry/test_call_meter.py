@@ -14,6 +14,7 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
 )
 from engine.core.types import ServiceName, SignalKind
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.calls.lateness import MIN_WAIT_MS as LAG_MS
 from engine.telemetry.calls.meter import SPANS_SILENT_MS, CallMeter
 from engine.telemetry.records import SpanKind, TraceSpan
@@ -284,7 +285,7 @@ class Traffic:
         self.random = random.Random(7)
         self.per_second = per_second
         self.fail_share = 0.0
-        self.meter, self.window = CallMeter(FLEET), SlidingWindow(FLEET, awaits_all=False)
+        self.meter, self.window = CallMeter(FLEET), SlidingWindow(FLEET, cadence=UNDECLARED)
         self.now_ms = START_MS
         self._next_ms = 0.0
         self._waiting: dict[str, list[TraceSpan]] = {"web": [], "orders": []}

@@ -9,6 +9,7 @@ from engine.core.paths import DataPaths
 from engine.core.types import ServiceName, SignalKind
 from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.symptoms.forecasts import forecasts
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.observations_to_records import records_of
 from engine.telemetry.records import MetricKind, MetricPoint
 from engine.telemetry.samples import Observation, UsageObservation
@@ -39,7 +40,7 @@ def queue(step: int, value: float, kind: MetricKind = MetricKind.GAUGE) -> Metri
 def test_a_queue_that_fills_up_is_forecast(tmp_path: Path) -> None:
     values = [1_000.0 + 10 * (step % 3) for step in range(60)]
     values += [1_000.0 + 120 * step for step in range(50)]
-    window = SlidingWindow(FLEET, awaits_all=False)
+    window = SlidingWindow(FLEET, cadence=UNDECLARED)
     for seen in observed(tmp_path, [queue(step, value) for step, value in enumerate(values)]):
         assert isinstance(seen, UsageObservation)
         window.add(seen)

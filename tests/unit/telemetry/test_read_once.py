@@ -7,6 +7,7 @@ import pytest
 from engine.agents.detecting_window import create_window
 from engine.analysis.detection.detector import AnomalyDetector
 from engine.telemetry.active_anomalies import ActiveAnomaly
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.history import History
 from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from engine.telemetry.samples import LogObservation
@@ -38,7 +39,7 @@ def test_a_detector_that_shares_the_history_finds_the_same_as_a_standalone_one(
 
 
 def test_a_template_is_not_masked_a_second_time() -> None:
-    window = create_window(FLEET, awaits_all=False)
+    window = create_window(FLEET, cadence=UNDECLARED)
     template = "TOO_MANY_REQUESTS/<number>/disk usage exceeded"
 
     window.add(LogObservation(1_000, "pay", "error", template, 3))

@@ -7,6 +7,7 @@ from engine.core.types import (
     InstanceId,
     ServiceName,
 )
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.prometheus import TextReader
 from engine.telemetry.records import MetricPoint
 from engine.telemetry.samples import (
@@ -168,7 +169,7 @@ def test_a_process_replaced_between_two_polls_counts_as_having_been_down() -> No
 
 
 def test_a_fleet_with_only_health_checks_is_monitored_from_the_first_check() -> None:
-    own, rehearsal = SlidingWindow(SHOP, awaits_all=False), SlidingWindow(SHOP)
+    own, rehearsal = SlidingWindow(SHOP, cadence=UNDECLARED), SlidingWindow(SHOP)
     for window in (own, rehearsal):
         for second in range(3):
             window.add(HealthObservation(START_MS + 1_000 * second, "cart", HealthCheckResult.WELL))
@@ -341,7 +342,7 @@ def test_a_log_is_quoted_with_its_exception_and_not_the_lines_before_it() -> Non
 
 
 def test_user_facing_results_survive_a_fleet_change() -> None:
-    window = SlidingWindow(SHOP, awaits_all=False)
+    window = SlidingWindow(SHOP, cadence=UNDECLARED)
     window.add(LinkObservation(1_000, USERS, "gateway", requests=1))
     window.add(LinkObservation(2_000, USERS, "gateway", requests=2, errors=1))
 

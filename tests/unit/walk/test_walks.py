@@ -15,6 +15,7 @@ import pytest
 from engine.checks.model import CheckReport
 from engine.checks.sites.targets import PageTarget
 from engine.core.codec import Malformed
+from engine.host.logs import read_log
 from engine.server.walks.machine_walks import run_walks
 from engine.server.walks.walked_services import walk_inputs
 from engine.topology.health import Availability
@@ -23,7 +24,7 @@ from engine.topology.proxy.model import Address, RouteKind
 from engine.walk.model import WalkedService
 from engine.walk.printing import walk_lines
 from engine.walk.read.changes import _state_files, changed_files
-from engine.walk.read.logs import file_lines
+from engine.walk.read.logs import MAX_BYTES
 from engine.walk.read.system import LocalSystem
 from engine.walk.walker import walk_service, walk_site
 from tests.programs import require
@@ -210,9 +211,10 @@ def test_a_users_link_does_not_make_a_private_file_a_log(machine):
     logs.mkdir()
     os.chown(logs, NOBODY, NOBODY)
     (logs / "app.log").symlink_to(private)
-    assert file_lines(str(logs / "app.log")) == ["error: secret"]
+    assert read_log(str(logs / "app.log"), MAX_BYTES) == b"error: secret\n"
     private.chmod(0o600)
-    assert file_lines(str(logs / "app.log")) == []
+    with pytest.raises(PermissionError):
+        read_log(str(logs / "app.log"), MAX_BYTES)
 
 
 def test_an_unknown_target_lists_the_known_ones():

@@ -221,7 +221,7 @@ def test_keys_move_through_time(qtbot: QtBot, replay: ControlRoomWindow) -> None
     assert transport.speed == 2.0
 
     bar = replay.panels.bar
-    middle = QPoint(bar.x_of(START_S + 3.0), bar.height() // 2)
+    middle = QPoint(round(bar.x_of(START_S + 3.0)), bar.height() // 2)
     QTest.mouseClick(bar, LEFT, NONE, middle)
     assert transport.position(replay._clock_s()) == pytest.approx(START_S + 3.0, abs=0.4)
 

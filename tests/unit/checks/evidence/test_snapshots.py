@@ -35,13 +35,13 @@ from engine.checks.evidence.read.store import SnapshotStore
 from engine.checks.evidence.read.workers import WorkerReader
 from engine.checks.evidence.selection import MAX_REQUESTS_PER_MINUTE, RequestLimiter
 from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
-from engine.consensus.bus.memory import MemoryBus
 from engine.core.clock import SystemClock
 from engine.core.types import EvidenceSaved, Operation
 from engine.server.delivery import evidence_recorder
 from engine.server.delivery.evidence_intake import EvidenceIntake
 from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
 from tests.cluster_harness import ACTUATOR, CHECKOUT, ClusterHarness, restart
+from tests.memory_bus import MemoryBus
 
 SECRET = "correct-horse-battery"
 FINDING = CheckFinding(

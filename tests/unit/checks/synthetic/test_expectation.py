@@ -13,6 +13,7 @@ from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_checks import HealthChecker
 from engine.telemetry.adapters.health_probe import probe
 from engine.telemetry.healthy_once import HealthyOnceUrls
+from tests.single_reads import check_once
 from tests.unit.checks.synthetic.servers import serving
 
 REPORT = b'{"status": "DOWN", "db": {"up": true}, "nodes": [{"lag": 0}], "a.b": "c"}'
@@ -61,7 +62,7 @@ def test_a_health_check_fails_with_its_reason_but_a_new_expectation_must_pass_fi
         checker = HealthChecker(
             {"api": server.url}, found.note, SystemClock(), before=before, expect=expect
         )
-        with_session(checker.ask_all)
+        with_session(lambda session: check_once(checker, session))
         return [it.text for it in found.current()]
 
     with serving(lambda _: (200, {}, b"ready")) as server:

@@ -9,7 +9,7 @@ import pytest
 
 from engine.config.discovery.aliases import with_unique_aliases
 from engine.config.discovery.calls import infer_calls
-from engine.config.discovery.log_selection import WrittenFile, choose_log, looks_like_log
+from engine.config.discovery.log_selection import WrittenFile, choose_logs, looks_like_log
 from engine.config.discovery.processes import metrics_addresses, with_processes
 from engine.platforms.discovered import DiscoveredService, kind_of, service_kind
 
@@ -162,11 +162,11 @@ def test_the_most_informative_file_is_chosen_as_the_log() -> None:
     requests = WrittenFile("/log/access.log", b'1.2.3.4 "GET / HTTP/1.1" 200\n', 5)
     levels = WrittenFile("/log/shop.log", b"12:00 WARN slow answer\n", 6)
 
-    assert choose_log([requests, errors, output]) is output
-    assert choose_log([silent, requests, errors]) is errors
-    assert choose_log([silent, requests, levels]) is levels
-    assert choose_log([silent]) is silent
-    assert choose_log([WrittenFile("/data/0001.log", b"\0\1\2", 1)]) is None
+    assert choose_logs([requests, errors, output])[0] is output
+    assert choose_logs([silent, requests, errors])[0] is errors
+    assert choose_logs([silent, requests, levels])[0] is levels
+    assert choose_logs([silent])[0] is silent
+    assert choose_logs([WrittenFile("/data/0001.log", b"\0\1\2", 1)]) == []
 
 
 @pytest.mark.parametrize(

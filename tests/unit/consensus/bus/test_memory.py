@@ -1,6 +1,6 @@
 """The in-memory bus: ordered delivery by subject, with a bounded queue."""
 
-from engine.consensus.bus.memory import MAX_QUEUED, MemoryBus
+from tests.memory_bus import MAX_QUEUED, MemoryBus
 from tests.until import until
 
 

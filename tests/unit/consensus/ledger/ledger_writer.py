@@ -11,14 +11,14 @@ from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import write_rules
 from engine.consensus.commit_certificate import Seal
-from engine.consensus.digests import batch_digest, chain_after
-from engine.consensus.ledger.export import write_export
+from engine.consensus.digests import batch_digest
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.messages import Commit, ConsensusMessage, ReplicaStatusMessage
 from engine.core.codec import encode
 from engine.core.signing import Domain
 from engine.core.types import LedgerEntry, Signed
 from tests.cluster_harness import AGENTS, SHOP, ClusterHarness, signer_of
+from tests.ledgers import chain_after, write_export
 
 
 class Notary:

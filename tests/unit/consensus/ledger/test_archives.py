@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from engine.consensus.ledger import archives
-from engine.consensus.ledger.reading import read_database
+from engine.consensus.ledger.reading import open_database
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_ledger, read_received
 from engine.core.codec import Malformed
 from tests.cluster_harness import ClusterHarness, restart
@@ -62,7 +62,7 @@ def test_everything_is_read_as_if_nothing_had_moved(kept: Kept) -> None:
     ]
     assert again.chain_at(31) is None
     assert [entry for entry, at in read_received(kept.path, 5, 9) if at == 7] == kept.entries[4:13]
-    assert read_database(kept.path) == (kept.notary.genesis, tuple(kept.entries), kept.seal)
+    assert open_database(kept.path).whole() == (kept.notary.genesis, tuple(kept.entries), kept.seal)
 
 
 def test_a_copy_without_its_archives_reports_what_is_missing(kept: Kept, tmp_path: Path) -> None:
@@ -71,19 +71,19 @@ def test_a_copy_without_its_archives_reports_what_is_missing(kept: Kept, tmp_pat
     shutil.copy(kept.path, copy)
 
     with pytest.raises(Malformed, match=r"ledger\.archive is part of this ledger: copy it to"):
-        read_database(copy)
+        open_database(copy).whole()
     with pytest.raises(LedgerDamaged, match=r"cannot read ledger.* holds entries 1 to 8"):
         open_ledger(copy).read(1, 1)
 
     archives.copy_archives(kept.path, copy)
-    assert len(read_database(copy).entries) == 30
+    assert len(open_database(copy).whole().entries) == 30
 
 
 def test_a_damaged_archive_is_one_clear_error(kept: Kept) -> None:
     path = next(kept.path.with_suffix(".archive").iterdir())
     path.write_bytes(path.read_bytes()[:-20])
     with pytest.raises(Malformed, match="is damaged"):
-        read_database(kept.path)
+        open_database(kept.path).whole()
 
 
 def test_an_archive_name_cannot_point_outside_its_directory(kept: Kept) -> None:
@@ -91,7 +91,7 @@ def test_an_archive_name_cannot_point_outside_its_directory(kept: Kept) -> None:
         database.execute("UPDATE archives SET file = '../../secret'")
 
     with pytest.raises(Malformed, match="is not a valid ledger archive"):
-        read_database(kept.path)
+        open_database(kept.path).whole()
 
 
 class Killed(Exception):
@@ -139,7 +139,7 @@ def test_pruning_keeps_the_newest_archives_and_reports_the_count(kept: Kept) -> 
     assert list(again.read_all()) == kept.entries[8:]
     assert again.head[0] == 30
     with pytest.raises(Malformed, match="starts after entry 8"):
-        read_database(kept.path)
+        open_database(kept.path).whole()
 
 
 def test_a_large_file_from_before_archiving_existed_shrinks(

@@ -15,7 +15,6 @@ from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.ledger.epoch_file import read_epoch_configs, write_epoch_proofs
-from engine.consensus.ledger.export import parse_export, write_export
 from engine.consensus.ledger.follower import FollowerCore
 from engine.consensus.ledger.reading import write_proof
 from engine.consensus.ledger.sqlite import SqliteLedger
@@ -34,6 +33,7 @@ from tests.cluster_harness import (
     restart,
     signer_of,
 )
+from tests.ledgers import parse_export, write_export
 from tests.unit.consensus.ledger.chronicle import SUCCESSOR, Chronicle
 
 

@@ -9,10 +9,9 @@ from pathlib import Path
 import pytest
 
 from engine.consensus.announce import EntryAnnouncement
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.ledger.follower import LedgerFollower
 from engine.consensus.ledger.gaps import Gap, find_gap
-from engine.consensus.ledger.reading import read_database
+from engine.consensus.ledger.reading import open_database
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_ledger
 from engine.consensus.messages import ReplicaStatusMessage
 from engine.consensus.serving import EntryServer
@@ -21,6 +20,7 @@ from engine.core.codec import Malformed, encode
 from engine.core.types import LedgerEntry
 from tests.cluster_harness import AGENTS, VERIFIER
 from tests.disk_faults import FAULTS, Fault, FaultyDisk, faulty_disk
+from tests.memory_bus import MemoryBus
 from tests.unit.consensus.ledger.chronicle import Chronicle
 from tests.until import until
 
@@ -88,7 +88,7 @@ class Cluster:
         follower = self.follower
         await until(lambda: follower.is_complete and follower.sealed)
         assert follower.fault is None
-        assert list(read_database(self.path).entries) == self.log.entries
+        assert list(open_database(self.path).whole().entries) == self.log.entries
         with closing(open_ledger(self.path)) as reopened:
             assert reopened.epochs.kept() == self.log.epochs.kept()
 
@@ -227,7 +227,7 @@ async def test_a_gap_that_no_agent_fills_is_reported_and_survives_a_restart(
         assert "entries 12 to 20 are missing" in it.follower.fault.why
     assert find_gap(path) == Gap(12, 20)
     with pytest.raises(Malformed, match="entries 12 to 20 are missing"):
-        read_database(path)
+        open_database(path).whole()
 
     async with running(log, path) as it:
         await it.assert_complete()
@@ -247,7 +247,7 @@ async def test_a_forged_entry_after_a_gap_is_replaced_by_the_agents_copy(
         await it.announce(log.entries[20:21])
         await until(lambda: it.store.head == log.epochs.head)
 
-    assert list(read_database(path).entries) == log.entries
+    assert list(open_database(path).whole().entries) == log.entries
 
 
 def test_only_the_writer_may_open_a_ledger_with_a_gap(log: Chronicle, tmp_path: Path) -> None:

@@ -7,20 +7,14 @@ from pathlib import Path
 import pytest
 
 from engine.consensus.commit_certificate import InvalidProof, Seal
-from engine.consensus.digests import chain_after
-from engine.consensus.ledger.export import (
-    Export,
-    export_lines,
-    parse_export,
-    read_export,
-    write_export,
-)
+from engine.consensus.ledger.export import Export, export_lines, open_export
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_ledger
 from engine.consensus.ledger.verify import LedgerVerificationReport, verify_ledger
 from engine.consensus.messages import ReplicaStatusMessage
 from engine.core.codec import Malformed
 from engine.core.types import AuthorId, LedgerEntry
 from tests.forgery import with_forged_signature
+from tests.ledgers import chain_after, parse_export, write_export
 from tests.unit.consensus.speaking import Speaker
 
 
@@ -138,7 +132,7 @@ def test_an_export_is_the_same_bytes_each_time_and_verifies(
         write_export(tmp_path / name, written.genesis, written.entries, written.seal)
 
     assert (tmp_path / "one").read_bytes() == (tmp_path / "two").read_bytes()
-    report = written.verify(read_export(tmp_path / "one"))
+    report = written.verify(open_export(tmp_path / "one").whole())
     assert report.sealed
     assert [number for number, _ in report.submissions] == [1, 2, 4, 5]
 

@@ -22,18 +22,13 @@ from engine.consensus.ledger.archives import (
     write_archive,
 )
 from engine.consensus.ledger.compressed import compress_bytes, decompress_bounded
-from engine.consensus.ledger.export import MAX_LINE, open_export, write_export
-from engine.consensus.ledger.reading import (
-    MAX_PROOF_BYTES,
-    open_any,
-    open_database,
-    read_any,
-    read_keys,
-)
+from engine.consensus.ledger.export import MAX_LINE, open_export
+from engine.consensus.ledger.reading import MAX_PROOF_BYTES, open_any, open_database, read_keys
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, encode
 from engine.core.types import AuthorId, LedgerEntry
 from tests.cluster_harness import ClusterHarness
+from tests.ledgers import read_any, write_export
 from tests.parser_limits import assert_held_at_its_limit
 
 GENESIS = ClusterHarness().genesis

@@ -14,7 +14,7 @@ from engine.consensus.ledger.byzantine_evidence import (
     is_valid_evidence,
     make_evidence_checker,
 )
-from engine.consensus.ledger.reading import read_any, write_proof
+from engine.consensus.ledger.reading import write_proof
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine.contradiction import (
     DOUBLE_ASSESSMENT,
@@ -39,6 +39,7 @@ from tests.cluster_harness import (
     VERIFIER,
     ClusterHarness,
 )
+from tests.ledgers import read_any
 
 PROPOSAL, ANOTHER = Digest(bytes([1] * 32)), Digest(bytes([2] * 32))
 YES = PlanAssessed(CHECKOUT, PROPOSAL, AssessmentVerdict.ACCEPT, 900)

@@ -8,7 +8,7 @@ import pytest
 
 from engine.core.stats.anomaly_score import AnomalyScorer, PeakScoreFilter
 from engine.core.stats.normal_range import NormalRange
-from engine.core.stats.season import SeasonalBaseline, season_of
+from engine.core.stats.season import season_of
 
 
 def scores(values: list[float]) -> list[float]:
@@ -72,15 +72,6 @@ def test_the_season_of_a_wave_is_found_and_that_of_noise_is_not() -> None:
     assert season_of(np.sin(np.arange(600) * 2 * np.pi / 60)) == 60
     assert season_of(np.asarray(noise(600))) == 0
     assert season_of(np.full(600, 7.0)) == 0
-
-
-def test_a_seasonal_deviation_is_the_distance_from_earlier_values_at_that_phase() -> None:
-    season = SeasonalBaseline()
-    wave = [10.0 * (place % 40 >= 20) for place in range(605)]
-
-    assert {season.outside(value) for value in wave} == {0.0}
-    assert season.length == 40
-    assert [season.outside(value) for value in (3.0, -2.0, 0.0)] == [3.0, 2.0, 0.0]
 
 
 def test_the_normal_range_follows_the_quantiles() -> None:

@@ -14,6 +14,7 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.incidents.views.alarms import escalation_alarms
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import LinkObservation, StatusObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, ClusterHarness
@@ -49,7 +50,7 @@ def given_up() -> ClusterHarness:
 
 
 def site() -> SlidingWindow:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     for asked in (1, 2, 3):
         failed = max(0, asked - 1)
         at_ms = T - 30_000 * (3 - asked) - 1

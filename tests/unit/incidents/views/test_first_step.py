@@ -19,6 +19,7 @@ from engine.core.types import (
 from engine.incidents.views.alarms import EscalationAlarm, escalation_alarms
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.supervisord.binding import Supervisord
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, ClusterHarness, restart
@@ -50,7 +51,7 @@ def alarm_of(
     harness: ClusterHarness, state: ProcessLifecycleState, *, job: bool = False
 ) -> EscalationAlarm:
     services = tuple(replace(it, job=job and it.name == POSTGRES) for it in MANIFEST.service)
-    window = SlidingWindow(replace(MANIFEST, service=services), awaits_all=False)
+    window = SlidingWindow(replace(MANIFEST, service=services), cadence=UNDECLARED)
     ended = ServiceStatus(
         POSTGRES,
         state is ProcessLifecycleState.STARTING,

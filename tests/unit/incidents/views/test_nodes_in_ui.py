@@ -4,13 +4,14 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.incidents.views.coverage import with_coverage
 from engine.incidents.views.fleet import service_rows
 from engine.stream.state import Health
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.unit.server.nodes.test_reports import FLEET
 
 
 def rows(now_ms):
-    window = SlidingWindow(FLEET, awaits_all=False)
+    window = SlidingWindow(FLEET, cadence=UNDECLARED)
     status = ServiceStatus("stock", True, None)
     window.add(StatusObservation(1_000, FleetStatus((status,))))
     return with_coverage(service_rows(window, now_ms), window, {}, now_ms)

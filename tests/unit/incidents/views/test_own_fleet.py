@@ -23,6 +23,7 @@ from engine.integrations.command.binding import CommandBinding
 from engine.integrations.supervisord.binding import Supervisord
 from engine.stream.service_status import with_service_status
 from engine.stream.state import Health
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import (
     AlertObservation,
     HealthCheckResult,
@@ -42,7 +43,7 @@ RESOURCES = {
 
 
 def test_an_unconfigured_source_is_named_with_the_reason_and_the_swarm_is_healthy() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     projection = Projection(ClusterHarness().council, window, RESOURCES)
     run = InstanceId(7, 5, "1")
     for second in range(10):
@@ -64,7 +65,7 @@ def test_an_unconfigured_source_is_named_with_the_reason_and_the_swarm_is_health
 
 
 def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     run = InstanceId(7, NOW_MS, "1")
     status = ServiceStatus(ORDERS, True, run, restarts=1, last_exit="out of memory")
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
@@ -80,7 +81,7 @@ def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
 def test_a_service_stopped_by_a_signal_is_not_shown_as_healthy(
     answers: tuple[HealthCheckResult, ...], health: Health
 ) -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     for second, answer in enumerate(answers):
         window.add(HealthObservation(NOW_MS + second, ORDERS, answer))
     status = ServiceStatus(ORDERS, True, InstanceId(7, NOW_MS - 9_000_000, "1"), halted=True)
@@ -117,7 +118,7 @@ def test_a_service_stopped_by_a_signal_is_not_shown_as_healthy(
 def test_manual_work_is_shown_as_such(
     life: ProcessLifecycle, alive: bool, health: Health, note: str
 ) -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     status = ServiceStatus(ORDERS, alive, InstanceId(7, NOW_MS, "1"), "code 3", life=life)
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
@@ -139,7 +140,7 @@ def test_only_a_job_that_exited_cleanly_is_shown_as_done(
     is_job: bool, pages_fail: bool, health: Health, note: str
 ) -> None:
     services = tuple(replace(it, job=is_job and it.name == ORDERS) for it in MANIFEST.service)
-    window = SlidingWindow(replace(MANIFEST, service=services), awaits_all=False)
+    window = SlidingWindow(replace(MANIFEST, service=services), cadence=UNDECLARED)
     ended = ProcessLifecycle(ProcessLifecycleState.ENDED, NOW_MS)
     status = ServiceStatus(ORDERS, False, InstanceId(7, NOW_MS, "1"), "code 0", life=ended)
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
@@ -154,7 +155,7 @@ def test_only_a_job_that_exited_cleanly_is_shown_as_done(
 
 
 def test_work_that_was_never_begun_is_not_called_done() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     run = InstanceId(7, 0, "")
     status = ServiceStatus(
         ORDERS, False, run, NOT_RUN_YET, life=ProcessLifecycle(ProcessLifecycleState.ENDED, 0)
@@ -167,7 +168,7 @@ def test_work_that_was_never_begun_is_not_called_done() -> None:
 
 
 def test_a_failing_site_names_the_starting_service_that_explains_it_and_until_when() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     before = ProcessLifecycle(ProcessLifecycleState.STARTING, NOW_MS - 9_000_000, up_ms=1)
     restarted = ProcessLifecycle(
         ProcessLifecycleState.RESTARTED, NOW_MS + 58_000, Who.PERSON, up_ms=NOW_MS + 59_000
@@ -193,7 +194,7 @@ def test_the_reason_for_waiting_on_an_orchestrator_is_shown_instead_of_a_plan() 
     harness.open()
     crashed = Hypothesis(PAYMENTS, FaultKind.CRASH, 900, ())
     harness.say(DIAGNOSIS, IncidentDiagnosed(harness.incident.key, 1, (crashed,)))
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     life = ProcessLifecycle(ProcessLifecycleState.DEAD, NOW_MS, again=True)
     status = ServiceStatus(PAYMENTS, False, InstanceId(7, NOW_MS, "1"), "code 3", life=life)
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
@@ -206,7 +207,7 @@ def test_the_reason_for_waiting_on_an_orchestrator_is_shown_instead_of_a_plan() 
 
 
 def test_calls_and_alerts_give_the_health_of_a_service_without_a_status() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     for second in range(8):
         at_ms = NOW_MS + 1_000 * second
         window.add(
@@ -223,7 +224,7 @@ def test_calls_and_alerts_give_the_health_of_a_service_without_a_status() -> Non
 
 
 def test_an_alert_makes_a_dead_service_no_better() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     window.add(StatusObservation(NOW_MS, FleetStatus((ServiceStatus(ORDERS, False, None),))))
     window.add(AlertObservation(NOW_MS, "orders", "a", firing=True))
 
@@ -251,7 +252,7 @@ def test_a_notice_of_what_is_only_observed_shows_the_very_command_too() -> None:
     harness.propose(restart())
     harness.accept(*AGENTS[:3])
 
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     notices = Projection(harness.council, window, RESOURCES).state(NOW_MS).notices
 
     (said,) = [it for it in notices if "is observe-only" in it]
@@ -259,7 +260,7 @@ def test_a_notice_of_what_is_only_observed_shows_the_very_command_too() -> None:
 
 
 def test_a_service_that_fails_its_users_is_broken_regardless_of_other_signals() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     for asked, failed in ((1, 0), (2, 1), (3, 2)):
         window.add(
             LinkObservation(NOW_MS + 20_000 * asked, USERS, ORDERS, asked, failed, 0, 80 * asked)
@@ -274,7 +275,7 @@ def test_a_service_that_fails_its_users_is_broken_regardless_of_other_signals() 
 
 
 def test_the_subject_of_an_open_incident_is_not_shown_as_healthy() -> None:
-    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, awaits_all=False)
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, cadence=UNDECLARED)
     runs = tuple(
         ServiceStatus(it.name, True, InstanceId(7, NOW_MS - 9_000_000, "1"))
         for it in MANIFEST.service
@@ -290,7 +291,7 @@ def test_the_subject_of_an_open_incident_is_not_shown_as_healthy() -> None:
 
 
 def test_a_service_that_fails_its_callers_stays_unhealthy_between_two_reports() -> None:
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     up = ServiceStatus(PAYMENTS, True, InstanceId(7, 5, "1"))
     for second in range(100):
         at_ms = NOW_MS + 1_000 * second
@@ -312,7 +313,7 @@ def test_the_incident_that_users_feel_is_shown_first(page: str, shown: str) -> N
     for service in ("payments", "catalog"):
         sign = Anomaly(SignalId(ServiceName(service), SignalKind.LIVENESS), 0, 1_000, 3, 990)
         harness.all_say(AGENTS[:2], IncidentOpened(harness.council.next_key(service), (sign,)))
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     window.add(LinkObservation(NOW_MS, USERS, page, requests=1, errors=0))
     window.add(LinkObservation(NOW_MS + 1_000, USERS, page, requests=2, errors=1))
 
@@ -326,7 +327,7 @@ def test_the_incident_that_users_feel_is_shown_first(page: str, shown: str) -> N
 @pytest.mark.parametrize("errors", [0, 1])
 def test_nothing_is_shown_as_over_while_users_are_not_served(errors: int) -> None:
     harness = ClusterHarness()
-    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     projection = Projection(harness.council, window)
     harness.run_to_acted(restart())
     harness.recover()

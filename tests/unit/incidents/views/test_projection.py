@@ -8,7 +8,6 @@ from hypothesis import given, reject
 from hypothesis import strategies as st
 
 from engine.consensus.cluster.policy import Automation, Rules
-from engine.consensus.digests import chain_after
 from engine.consensus.state_machine import IncidentStatus, StateEvent
 from engine.core.codec import encode
 from engine.core.process.supervisor import ProcessState
@@ -66,6 +65,7 @@ from tests.cluster_harness import (
     ClusterHarness,
     restart,
 )
+from tests.ledgers import chain_after
 from tests.shop_stream import SimulatedShop
 
 NOW_MS = 1_800_000_000_000

@@ -28,6 +28,7 @@ from engine.incidents.views.report import (
 )
 from engine.integrations.supervisord.binding import Supervisord
 from engine.stream.state import Health, ScreenState, ServiceRow
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
     AGENTS,
@@ -199,7 +200,7 @@ def test_the_owner_of_a_fleet_is_notified_that_a_plan_awaits_approval():
     harness.accept(*AGENTS[:3])
 
     (alarm,) = escalation_alarms(
-        harness.council, SlidingWindow(MANIFEST, awaits_all=False), 0, RESOURCES
+        harness.council, SlidingWindow(MANIFEST, cadence=UNDECLARED), 0, RESOURCES
     )
 
     assert alarm.kind == "asks"

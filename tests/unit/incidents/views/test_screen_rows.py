@@ -28,6 +28,7 @@ from engine.incidents.views.trends import STEP_MS, STEPS, TrendRecorder
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import LogQuery
 from engine.stream.state import NO_DATA, Health, LinkRow, NodeRole, NodeRow, ScreenState, ServiceRow
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import ChecksObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.unit.agents.checked_site import DB, FLEET, Site
@@ -85,7 +86,7 @@ def test_a_trend_begins_again_when_the_clock_is_set_back():
 
 
 def test_an_access_log_gives_a_service_its_rate_errors_and_latency():
-    window = SlidingWindow(FLEET, awaits_all=False)
+    window = SlidingWindow(FLEET, cadence=UNDECLARED)
     for second in (0, 1):
         totals = RequestTotals(
             service="proxy",
@@ -122,7 +123,7 @@ def test_a_host_without_a_recent_report_is_not_healthy():
 
 
 def test_each_gap_names_its_remedy_and_many_services_share_one():
-    window, names = SlidingWindow(FLEET, awaits_all=False), {it.name for it in FLEET.service}
+    window, names = SlidingWindow(FLEET, cadence=UNDECLARED), {it.name for it in FLEET.service}
     denied = CollectorStatus(name="disks", checks=("disk.full",), error="denied", permission="root")
     report = CheckReport(at_ms=T, collectors=(denied,))
     window.add(ChecksObservation(T, report))
@@ -137,7 +138,7 @@ def test_each_gap_names_its_remedy_and_many_services_share_one():
 
 @pytest.mark.parametrize(("error", "is_gap"), [("", False), ("login refused", True)])
 def test_a_store_that_is_queried_needs_no_health_check(error, is_gap):
-    window, names = SlidingWindow(FLEET, awaits_all=False), {it.name for it in FLEET.service}
+    window, names = SlidingWindow(FLEET, cadence=UNDECLARED), {it.name for it in FLEET.service}
     checks = ("datastore.connections",)
     status = CollectorStatus(name="PostgreSQL", checks=checks, service="db", ran_ms=T, error=error)
     report = CheckReport(at_ms=T, collectors=(status,))

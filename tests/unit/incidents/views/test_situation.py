@@ -30,6 +30,7 @@ from engine.integrations.supervisord.binding import Supervisord
 from engine.notify.engine_status import NotificationStage, OpenProblem
 from engine.summary.impact import ImpactTracker
 from engine.summary.model import UserImpact
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
@@ -131,7 +132,9 @@ def test_nobody_is_paged_for_an_approval_that_a_freeze_would_block() -> None:
     harness = asking()
     harness.say(OPERATOR, AutomationFrozen(CommandId("f")))
 
-    (trouble,), (alarm,) = troubles(harness.council, SlidingWindow(MANIFEST, awaits_all=False), {})
+    (trouble,), (alarm,) = troubles(
+        harness.council, SlidingWindow(MANIFEST, cadence=UNDECLARED), {}
+    )
 
     assert (trouble.stage, alarm.why) == (NotificationStage.PEOPLE, "all automation is frozen")
     assert trouble.do == "Fix it manually, or allow automatic fixes again with main.py unfreeze"

@@ -54,6 +54,7 @@ from engine.summary.formatting import (
 from engine.summary.impact import ImpactMeter, ImpactTracker
 from engine.summary.model import ExternalAlert, IncidentSummary, ResponderNote, UserImpact
 from engine.summary.phrases import CAUSE_PHRASES, describe_action
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.known_causes import CAUSES, cause_in
 from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
@@ -152,7 +153,7 @@ def test_a_previous_cause_needs_less_confidence() -> None:
 
 
 def test_an_alert_keeps_its_own_name_everywhere(tmp_path: Path) -> None:
-    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, awaits_all=False)
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, cadence=UNDECLARED)
     alert = AlertObservation(BEGAN_MS, "payments", "b5a5", firing=True, name="HighErrorRate")
     window.add(alert)
     seen = (Anomaly(SignalId(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
@@ -223,7 +224,7 @@ def test_a_share_is_formatted_as_a_rounded_percentage(permille: int, words: str)
 def test_the_first_line_and_its_remedy_come_from_one_reading(
     raw: str, cause: str, title: str, do: str, tmp_path: Path
 ) -> None:
-    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, awaits_all=False)
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, cadence=UNDECLARED)
     template = mask_variables(raw)
     assert cause_in(raw) == cause
     window.add(LogObservation(BEGAN_MS, PAYMENTS, "error", template, 5, cause_in(raw)))
@@ -529,7 +530,7 @@ def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
 def test_remaining_tasks_are_reported_at_the_end() -> None:
     harness, window, feelings = (
         ClusterHarness(),
-        SlidingWindow(MANIFEST, awaits_all=False),
+        SlidingWindow(MANIFEST, cadence=UNDECLARED),
         ImpactTracker(),
     )
     window.add(LogObservation(BEGAN_MS, "payments", "error", REFUSED, 5, "credential-refused"))

@@ -16,9 +16,10 @@ from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
-from engine.telemetry.adapters.local_status import LocalStatus, fetch_status
+from engine.telemetry.adapters.local_status import LocalStatus
 from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
 from engine.telemetry.source_register import SourceRegister
+from tests.single_reads import fetch_status
 from tests.until import until
 
 STATUS = FleetStatus((ServiceStatus(ServiceName("orders"), True, None),))

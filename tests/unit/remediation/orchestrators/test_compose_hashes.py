@@ -11,7 +11,7 @@ from engine.core.types import RuntimeParameterKind, ServiceName, SetParameter
 from engine.integrations.docker import releases
 from engine.integrations.docker.binding import Compose
 from engine.integrations.docker.hashes import hashes_of
-from engine.integrations.docker.pins import changed_services
+from engine.integrations.docker.pins import changed_containers
 from engine.platforms.action_context import ActionContext
 from engine.platforms.tools import ActionRefusedError
 from tests.unit.remediation.resources.test_compose_pins import of_service
@@ -64,7 +64,8 @@ def test_values_that_compose_up_resolves_itself_are_not_user_changes(
 
     def changed(service: dict[str, Any]) -> list[str]:
         config = json.dumps({"services": {"api": service, "db": {}}}).replace("$", "$$")
-        return changed_services("api other\ndb old\n", ["api", "db"], containers, config)
+        changed = changed_containers("api other\ndb old\n", ["api", "db"], containers, config)
+        return sorted({it.labels["com.docker.compose.service"] for it in changed})
 
     assert changed({"image": "api", **files}) == []
     assert changed({"image": "api", **files, "user": "root"}) == ["api"]

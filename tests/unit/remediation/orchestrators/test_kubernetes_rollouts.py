@@ -21,7 +21,6 @@ from engine.integrations.kubernetes.rollouts import (
     Rollout,
     UnobservedChange,
     find_unobserved_changes,
-    rollouts_in,
     state_from_kubernetes,
     workloads_in,
 )
@@ -74,7 +73,9 @@ def rollout(
     metadata = {"name": "orders", "uid": "uid-orders", "generation": 3, "annotations": marks}
     spec = {"replicas": replicas, "paused": paused, "template": template(tag)}
     items = [_thing("Deployment", metadata, spec, {"observedGeneration": 3}), *parts]
-    return rollouts_in(msgspec.json.encode({"kind": "List", "items": items}).decode())["orders"]
+    return workloads_in(msgspec.json.encode({"kind": "List", "items": items}).decode())[
+        "Deployment", "orders"
+    ]
 
 
 def test_a_process_instance_is_reported_with_the_previous_ones_exit_reason() -> None:
@@ -435,5 +436,5 @@ def test_only_a_gradual_rollout_keeps_an_old_pod(strategy: object, stops_first: 
     spec = {"replicas": 2, "template": template("1.0"), "strategy": strategy}
     workload = _thing("Deployment", {"name": "orders", "uid": "uid-orders"}, spec, {})
     listed = {"kind": "List", "items": [workload, replica_set(1, 2), pod(1, RUNS)]}
-    found = rollouts_in(msgspec.json.encode(listed).decode())["orders"]
+    found = workloads_in(msgspec.json.encode(listed).decode())["Deployment", "orders"]
     assert state_from_kubernetes(found).stops_first is stops_first

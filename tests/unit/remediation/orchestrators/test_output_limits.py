@@ -15,7 +15,7 @@ from engine.core.io.command_output import (
 )
 from engine.integrations.docker.state import parse_containers
 from engine.integrations.kubernetes.diagnosis.objects import parse_objects
-from engine.integrations.kubernetes.rollouts import rollouts_in
+from engine.integrations.kubernetes.rollouts import workloads_in
 from engine.integrations.supervisord.client import MAX_ANSWER_BYTES, parse_rpc_response
 from engine.platforms import tools
 from engine.platforms.observed_state import StateUnavailableError
@@ -64,9 +64,9 @@ def test_parsing_time_for_deployments_is_linear_in_their_number() -> None:
         ]
         return json.dumps({"items": items})
 
-    found = rollouts_in(build(0.005))
+    found = workloads_in(build(0.005))
     assert [len(it.pods) for it in found.values()] == [1] * 10
-    assert_held_at_its_limit(rollouts_in, build)
+    assert_held_at_its_limit(workloads_in, build)
 
 
 def test_an_answer_of_supervisord_is_read_in_time() -> None:

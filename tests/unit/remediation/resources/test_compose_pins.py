@@ -8,7 +8,7 @@ import pytest
 from engine.integrations.docker.pins import (
     ComposeServiceDefinition,
     Project,
-    changed_services,
+    changed_containers,
     command,
     encode_override_file,
     pin_to,
@@ -68,7 +68,8 @@ def test_only_other_services_that_would_be_recreated_block_a_rollback() -> None:
     containers = [of_service(name, **{label: "old"}) for name in ("api", "db", "web")]
 
     assert needed == ["api", "db", "disk"]
-    assert changed_services("api old\ndb new\nweb new\n", needed, containers) == ["db"]
+    changed = changed_containers("api old\ndb new\nweb new\n", needed, containers, "{}")
+    assert sorted({it.labels["com.docker.compose.service"] for it in changed}) == ["db"]
 
 
 @pytest.mark.parametrize(

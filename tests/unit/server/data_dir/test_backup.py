@@ -5,6 +5,7 @@ import io
 import sqlite3
 import tarfile
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import msgspec
@@ -12,7 +13,7 @@ import pytest
 
 from engine.changes.observer import Part, PartsReading
 from engine.changes.settings import ChangesConfig
-from engine.changes.store.change_log import add_change, read_changes
+from engine.changes.store.change_log import ChangeLog, read_changes
 from engine.changes.store.stored_tracker import StoredTracker
 from engine.consensus.effects import MinViewRecord
 from engine.consensus.vote_log import VoteLog
@@ -84,7 +85,8 @@ def test_a_backup_has_the_change_log_but_no_copy_of_a_configuration_file(
         stored.save()
     (change,) = stored.undelivered(1 << 20)[1]
     stored.close()
-    add_change(run.root / "engine/changes.sqlite", change)
+    with closing(ChangeLog(run.root / "engine/changes.sqlite")) as change_log:
+        change_log.add(change)
     (run.actuator / "replaced/1").mkdir(parents=True)
     (run.actuator / "replaced/1/a.conf").write_text("password = second-word")
 

@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from engine.cli import accept_invitation, join_client, node_add, submit
 from engine.cli.join_client import JoinClient, JoinCredential, services_in_file
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.bus.remote import RemoteBusConfig, write_remote_bus
 from engine.consensus.bus.server import own_server
 from engine.consensus.cluster import genesis as genesis_file
@@ -36,6 +35,7 @@ from engine.stream.remote_listener import read_remote_listener_status, request_r
 from engine.stream.saved_engines import SavedEngine
 from main import make_parser
 from tests.cluster_harness import OPERATOR, VERIFIER, ClusterHarness
+from tests.memory_bus import MemoryBus
 from tests.until import until
 
 TICK_S = 0.02

@@ -7,7 +7,6 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.bus.nkey import BusKey
 from engine.consensus.bus.remote import RemoteBusConfig
 from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
@@ -18,6 +17,7 @@ from engine.server.nodes import bus_access
 from engine.server.nodes.bus_access import _wanted
 from engine.stream.remote_listener import RemoteListenerStatus
 from tests.cluster_harness import charter_with
+from tests.memory_bus import MemoryBus
 from tests.unit.server.nodes.test_join_protocol import KEY
 from tests.until import until
 

@@ -10,7 +10,6 @@ from structlog.testing import capture_logs
 
 from engine.cli import CommandError, freeze_nodes
 from engine.cli.freeze_nodes import NodeFreeze
-from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.bus.server import bus_permissions, node_permissions
 from engine.consensus.bus.subjects import matches
 from engine.consensus.cluster.node_status import FreezeStatus, read_status, sign_status
@@ -35,6 +34,7 @@ from tests.cluster_harness import (
     make_genesis,
     signer_of,
 )
+from tests.memory_bus import MemoryBus
 from tests.unit.remediation.actuator.fake_orchestrator import FakeLog, Shop
 from tests.unit.server.nodes.small_cluster import M2, M3, MONITOR, charter
 

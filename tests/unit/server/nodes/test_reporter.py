@@ -2,12 +2,12 @@
 
 import asyncio
 
-from engine.consensus.bus.memory import MemoryBus
 from engine.server.nodes.reporter import NodeTelemetryReporter
 from engine.server.nodes.reports import MAX_REPORT_ITEMS, NodeTelemetryReport, read_report
 from engine.telemetry.records import MAX_NAME, TraceSpan
 from engine.telemetry.samples import HealthCheckResult, HealthObservation
 from tests.cluster_harness import VERIFIER
+from tests.memory_bus import MemoryBus
 from tests.unit.remediation.actuator.fake_orchestrator import ManualClock
 from tests.unit.server.nodes.test_reports import KEY
 from tests.unit.server.nodes.test_reports import charter as charter

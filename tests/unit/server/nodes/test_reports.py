@@ -29,6 +29,7 @@ from engine.server.nodes.reports import (
     unpack_report,
     without_moved,
 )
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.records import MetricPoint
 from engine.telemetry.samples import (
     HealthCheckResult,
@@ -92,7 +93,7 @@ def test_leftovers_of_a_moved_service_are_ignored() -> None:
 
 def test_the_report_of_one_node_cannot_trigger_a_fix_on_another(charter: EpochConfig) -> None:
     fleet = replace(FLEET, call=(CallSpec("stock", "front"),))
-    window = create_window(fleet, awaits_all=False)
+    window = create_window(fleet, cadence=UNDECLARED)
     for second in range(400):
         now_ms, failed = 1_000_000 + 1_000 * second, 10 * max(0, second - 340)
         calls = encode_observations(

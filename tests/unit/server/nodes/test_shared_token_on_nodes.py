@@ -9,6 +9,7 @@ from engine.server.nodes.reports import (
     encode_observations,
     unpack_report,
 )
+from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import HealthCheckResult, HealthObservation, Observation, RelayMarker
@@ -28,7 +29,7 @@ def test_a_forged_queue_is_not_first_hand_after_the_engine_has_passed_it_on() ->
     seen: list[Observation] = []
     records: list[MetricPoint | TraceSpan] = []
     engine = Ingest({}, MANIFEST, Sinks(seen.append, remember=records.append))
-    agent, now_ms = SlidingWindow(MANIFEST, awaits_all=False), 0
+    agent, now_ms = SlidingWindow(MANIFEST, cadence=UNDECLARED), 0
     for step, length in enumerate([*CALM, *(4.0 * it for it in range(24))]):
         now_ms = 15_000 * step
         engine.hear(

@@ -7,7 +7,6 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from engine.consensus.bus.memory import MemoryBus
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.notify import grouping
@@ -19,6 +18,7 @@ from engine.server.nodes.join_protocol import StandbyReport
 from engine.server.nodes.standby import StandbyRole
 from engine.server.nodes.standby_registry import StandbyRegistry
 from engine.server.notifier.notifier_process import write_notifier_config
+from tests.memory_bus import MemoryBus
 from tests.unit.server.nodes.instance import Instance
 from tests.until import until
 

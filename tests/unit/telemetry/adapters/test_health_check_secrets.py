@@ -7,6 +7,7 @@ from structlog.testing import capture_logs
 from engine.core.clock import SystemClock
 from engine.telemetry.adapters.health_checks import WARN_AFTER_FAILURES, HealthChecker
 from engine.telemetry.source_register import SourceRegister
+from tests.single_reads import check_once
 from tests.tls_sites import responds, site
 
 
@@ -18,7 +19,7 @@ async def test_a_health_check_that_never_passes_is_reported_without_its_secret(f
         checks = HealthChecker(urls, lambda _: None, SystemClock(), register=register)
         with capture_logs() as logged:
             for _ in range(WARN_AFTER_FAILURES):
-                await checks.ask_all(session)
+                await check_once(checks, session)
 
     for text in (str(logged), str(list(register.states(0)))):
         assert str(port) in text

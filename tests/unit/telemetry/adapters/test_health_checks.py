@@ -13,6 +13,7 @@ from engine.telemetry.adapters.health_checks import HealthChecker
 from engine.telemetry.healthy_once import HealthyOnceUrls
 from engine.telemetry.samples import HealthCheckResult, HealthObservation, MissedScrape, Observation
 from engine.telemetry.source_register import SourceRegister
+from tests.single_reads import check_once
 from tests.until import until
 
 
@@ -32,15 +33,15 @@ async def test_results_count_only_after_the_first_successful_check() -> None:
     async with TestServer(app) as server, aiohttp.ClientSession() as session:
         urls = {name: str(server.make_url(f"/{name}")) for name in ("orders", "typo")}
         questions = HealthChecker(urls, see, SystemClock())
-        await questions.ask_all(session)
+        await check_once(questions, session)
         assert seen == [], "nothing was ever well: the settings may be wrong"
         assert len(doubts) == 1, "or it is down since before it was asked; a wrong address is not"
 
         for code in (204, 500):
             status["/orders"] = code
-            await questions.ask_all(session)
+            await check_once(questions, session)
     async with aiohttp.ClientSession() as session:
-        await questions.ask_all(session)
+        await check_once(questions, session)
 
     told = [(it.service, it.answer) for it in seen]
     assert told == [
@@ -97,6 +98,6 @@ async def test_a_health_check_that_begins_to_redirect_is_a_warning(statuses, is_
         urls = {"orders": str(server.make_url("/up"))}
         checker = HealthChecker(urls, id, SystemClock(), register=register, before=before)
         for _ in statuses:
-            await checker.ask_all(session)
+            await check_once(checker, session)
     (state,) = register.states(SystemClock().unix_ms())
     assert ("has begun to redirect" in state.why) is is_warned

@@ -1,4 +1,4 @@
-"""In-process bus for tests and simulations. Its queue is bounded like that of the real bus."""
+"""In-process bus for tests. Its queue is bounded like that of the real bus."""
 
 import asyncio
 from collections import deque
