@@ -22,7 +22,7 @@ from infra.target import AwsClient
 from lab.aws_account.endpoint import Endpoint, Request
 from lab.aws_account.late_sources import Delays, LateSources
 from lab.aws_account.stores import Stores
-from lab.scorecard.responder import HarnessError
+from lab.harness.player import HarnessError
 
 START_S, WORKS_S = 180, 10
 

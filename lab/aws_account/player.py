@@ -1,6 +1,6 @@
 """Plays scenarios of different workloads at the same time in a new account, and scores each.
 
-Usage: ``python -m lab.aws_account.player DIRECTORY ACCOUNT [--database-account] SCENARIO...``.
+Usage: ``python -m lab.aws_account.player ACCOUNT [--database-account] SCENARIO...``.
 ``inspect`` runs once every fault has been reported, and no fix is approved before that.
 """
 
@@ -26,6 +26,13 @@ from lab.aws_account.product import ConnectedProduct, forget_own_account
 from lab.aws_account.scenarios import SCENARIOS
 from lab.aws_account.travel.account import TravelAccount
 from lab.aws_account.travel.scenarios import SCENARIOS as TRAVEL_SCENARIOS
+from lab.harness.player import (
+    HarnessError,
+    player_process,
+    run_directory,
+    send_result,
+    start_loopback,
+)
 from lab.scorecard.harm import worsening_fixes
 from lab.scorecard.recording import (
     SERVED,
@@ -35,9 +42,7 @@ from lab.scorecard.recording import (
     Recording,
     Visit,
 )
-from lab.scorecard.responder import HarnessError
 
-RESULT_FILE = "scores.json"
 REPORT_S, QUIET_S, PLAN_S, RECOVERY_S = 420, 330, 30, 600
 MIN_FAILURES = 5
 ACCOUNTS: Mapping[str, tuple[type[Account], Mapping[str, Scenario]]] = {
@@ -242,12 +247,17 @@ async def play(
             )
 
 
-if __name__ == "__main__":
-    _kind, _scenarios = ACCOUNTS[sys.argv[2]]
-    _chosen = [_scenarios[it] for it in sys.argv[3:] if not it.startswith("-")]
-    _scores = asyncio.run(
-        play(
-            Path(sys.argv[1]), _kind, _chosen, has_database_account="--database-account" in sys.argv
+def main(account: str, *arguments: str) -> None:
+    """Play the scenarios that the command line names, and send their scores."""
+    with player_process():
+        start_loopback()
+        kind, scenarios = ACCOUNTS[account]
+        chosen = [scenarios[name] for name in arguments if not name.startswith("-")]
+        has_account = "--database-account" in arguments
+        send_result(
+            asyncio.run(play(run_directory(), kind, chosen, has_database_account=has_account))
         )
-    )
-    Path(sys.argv[1], RESULT_FILE).write_bytes(msgspec.json.encode(_scores))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -13,8 +13,8 @@ from engine.core.process.supervisor import end
 from engine.stream.state import TimelineEntry
 from engine.stream.wire import LaneEvent
 from lab.aws_account.base import Account
+from lab.harness.player import HarnessError, wait_until
 from lab.scorecard.product import Product
-from lab.scorecard.responder import HarnessError
 
 READY_S, WARM_S = 240, 40
 """The agents judge no change in their first half minute."""
@@ -55,8 +55,7 @@ class ConnectedProduct(Product):
         """Connect, and wait until the engine has seen the healthy account. Stop it afterwards."""
         try:
             async with self.running():
-                if not await self.until(lambda: self.is_ready, READY_S):
-                    raise HarnessError(self.why_not_ready)
+                await self.await_ready(READY_S)
                 await asyncio.sleep(WARM_S)
                 yield
         finally:
@@ -65,12 +64,8 @@ class ConnectedProduct(Product):
 
     async def until(self, condition: Callable[[], object], timeout_s: int) -> bool:
         """Wait for a condition while the engine runs, and return whether it came true."""
-        for _ in range(timeout_s):
-            self.require_running()
-            if condition():
-                return True
-            await asyncio.sleep(1)
-        return False
+        self.require_running()
+        return await wait_until(condition, timeout_s, self.require_running)
 
     async def output_of(self, log_name: str, *arguments: str) -> str:
         """Run a command, and return what it printed whatever its exit code."""

@@ -17,7 +17,7 @@ from chaos.fleet.stores import POSTGRES_SETTINGS, accessible_binaries
 from engine.core.process.server_binaries import postgres_bin_directory, redis_server
 from infra.environments import LOCAL_ACCOUNT
 from lab.aws_account.endpoint import Imitations, Request
-from lab.scorecard.responder import HarnessError
+from lab.harness.player import HarnessError
 
 DB_HOST, DB_PORT = "db.sample.us-east-1.rds.test", 5432
 CACHE_HOST, CACHE_PORT = "cache.sample.use1.cache.test", 6379

@@ -249,10 +249,10 @@ async def _running_engine(folder: Path, names: Sequence[str]) -> AsyncGenerator[
     )
     services = "".join(f'[[service]]\nname = "{name}"\nrelease = "1"\n' for name in names)
     config.write_text(f'name = "busy"\n[ingest]\nport = {port}\n{services}')
-    argv = (sys.executable, str(MAIN), "engine", "--config", str(config))
+    argv = (sys.executable, str(MAIN), "serve", "engine", "--config", str(config))
     with (folder / "engine.log").open("wb") as output:
         engine = await asyncio.create_subprocess_exec(
-            *(*argv, "--run-dir", str(paths.root)),
+            *(*argv, "--data-dir", str(paths.root)),
             stdin=asyncio.subprocess.PIPE,
             stdout=output,
             stderr=output,

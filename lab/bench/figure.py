@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine._compat.benchmark_names import released_name
+from lab.harness.table import format_table
 
 _DETAIL_LABELS = {
     "least": "min",
@@ -36,17 +36,9 @@ class Figure(msgspec.Struct, frozen=True):
     """Supporting values, such as the spread, the number of runs and comparison figures."""
 
 
-def json_rows(figures: list[Figure]) -> list[dict[str, object]]:
-    """Return the results for JSON output: ``name`` never changes, and ``label`` is the displayed name."""
-    return [
-        {**msgspec.structs.asdict(it), "name": released_name(it.name), "label": it.name}
-        for it in figures
-    ]
-
-
 def table(figures: list[Figure]) -> str:
     """Format the results as a Markdown table that shows whether each meets its target."""
-    lines = ["| measurement | value | target | met | details |", "| --- | --- | --- | --- | --- |"]
+    rows = [("measurement", "value", "target", "met", "details")]
     for row in figures:
         sign = "≤" if row.better == "lower" else "≥"
         verdict = ("✓ yes" if row.holds else "✖ no") if row.aim else "–"
@@ -54,5 +46,5 @@ def table(figures: list[Figure]) -> str:
             f"{_DETAIL_LABELS.get(name, name)} {value:g}" for name, value in row.beside.items()
         )
         aim = f"{sign} {row.aim:g}" if row.aim else "–"
-        lines.append(f"| {row.name} | {row.value:g} {row.unit} | {aim} | {verdict} | {beside} |")
-    return "\n".join(lines)
+        rows.append((row.name, f"{row.value:g} {row.unit}", aim, verdict, beside))
+    return "\n".join(format_table(rows, markdown=True))

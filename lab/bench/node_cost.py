@@ -3,8 +3,6 @@
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 
-import msgspec
-
 from chaos.drill.environment import EnvironmentFailure
 from lab.bench import node_fleet
 from lab.bench.figure import Figure
@@ -34,8 +32,8 @@ def bench(
             raise EnvironmentFailure(
                 f"this benchmark needs {program}. Install it, and add it to PATH"
             )
-    result = run_isolated(node_fleet.__name__, *map(str, (settle_s, measured_s, 0, few, many)))
-    return list(figures(msgspec.json.decode(result, type=list[FleetCost])))
+    arguments = map(str, (settle_s, measured_s, 0, few, many))
+    return list(figures(run_isolated(node_fleet.__name__, list[FleetCost], *arguments)))
 
 
 def figures(costs: Sequence[FleetCost]) -> Iterator[Figure]:

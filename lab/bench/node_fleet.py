@@ -1,7 +1,7 @@
 """Runs a real swarm, adds simulated nodes in steps, and measures the swarm after each step.
 
-This module is the first process of new network, PID and mount namespaces (``lab.bench.node_cost``
-creates them). The nodes' addresses belong to its loopback interface, so no probe can leave it.
+This module is a player for ``EmptyNamespaces``, in which ``lab.bench.node_cost`` starts it.
+The nodes' addresses belong to the loopback interface, so no probe can leave the namespaces.
 """
 
 import asyncio
@@ -9,7 +9,7 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import redirect_stdout, suppress
 from pathlib import Path
 
@@ -18,7 +18,6 @@ from aiohttp import ClientError, ClientSession
 from msgspec.structs import replace
 
 from chaos.drill.observation import EngineStateFollower, LedgerTail
-from engine.cli import CommandError
 from engine.cli.connect import FILE
 from engine.cli.instance_config import data_dir_for
 from engine.cli.join_client import JoinCredential, services_in_file
@@ -33,8 +32,6 @@ from engine.server.nodes.join_token_text import read_token
 from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.stream.state import ScreenState, SwarmRow
 from lab.bench.peer_fleet import (
-    RESULT,
-    NotRunning,
     ToolCost,
     isolate,
     measure,
@@ -43,6 +40,7 @@ from lab.bench.peer_fleet import (
     start_services,
 )
 from lab.bench.simulated_node import API, API_PORT, APP, HOST, PROXY, SimulatedNode, address_of
+from lab.harness.player import HarnessError, player_process, report, run_directory, send_result
 
 PROXY_PORT, APP_PORT, LISTEN_PORT = 8100, 8101, 8700
 REQUESTS_PER_SECOND = 5
@@ -109,7 +107,7 @@ class _GrowingFleet:
         argv = (sys.executable, MAIN, "node", "token", "create", "--quiet", *listen)
         ended = await asyncio.to_thread(subprocess.run, argv, capture_output=True, text=True)
         if ended.returncode:
-            raise NotRunning(f"node token create failed: {ended.stderr}")
+            raise HarnessError(f"node token create failed: {ended.stderr}")
         return JoinCredential(read_token(ended.stdout.strip()), is_token=True)
 
     async def grow_to(self, count: int, token: JoinCredential) -> float:
@@ -143,19 +141,19 @@ class _GrowingFleet:
         roots = children | {"engine": self._engine_pid}
         costs = await asyncio.to_thread(measure, roots, lambda: time.sleep(seconds))
         if children != {it.name: it.pid for it in read_states(self._paths.processes).values()}:
-            raise NotRunning("a process of the swarm restarted during the measurement")
+            raise HarnessError("a process of the swarm restarted during the measurement")
         self._is_copying = False
         await asyncio.sleep(1.0)
         await self._until(self._lost, ARRIVAL_TIMEOUT_S)
         self._is_copying = True
         if dropped := (await self._ready_swarm()).bus_dropped - dropped:
-            raise NotRunning(f"the engine and the agents dropped {dropped} messages of the bus")
+            raise HarnessError(f"the engine and the agents dropped {dropped} messages of the bus")
         self._ledger.poll()
         council = self._ledger.council
         assert council is not None
         if council.open_incidents:
             keys = ", ".join(it.key for it in council.open_incidents)
-            raise NotRunning(f"the swarm was not idle, because incidents are open: {keys}")
+            raise HarnessError(f"the swarm was not idle, because incidents are open: {keys}")
         size = len(encode(council.manifest))
         return FleetCost(len(self._nodes), _grouped(costs), joined_s, council.genesis.epoch, size)
 
@@ -177,7 +175,7 @@ class _GrowingFleet:
         try:
             while found := problem(screen.state):
                 if time.monotonic() > deadline_s:
-                    raise NotRunning(f"{found} after {within_s:.0f} s")
+                    raise HarnessError(f"{found} after {within_s:.0f} s")
                 await asyncio.sleep(0.25)
         finally:
             following.cancel()
@@ -222,38 +220,27 @@ def _start_host(directory: Path) -> int:
     return start_product(directory).pid
 
 
-async def _measure_steps(
-    directory: Path, settle_s: float, measured_s: float, counts: Sequence[int]
-) -> None:
-    engine_pid, costs = _start_host(directory), list[FleetCost]()
-    raise_priority()  # As a real node does. Otherwise its connections time out on a busy machine.
-    async with asyncio.TaskGroup() as tasks:
-        fleet = _GrowingFleet(directory, engine_pid, tasks)
-        token = await fleet.create_token()
-        tasks.create_task(_visit_site())
-        tasks.create_task(fleet.copy_host())
-        for count in counts:
-            joined_s = await fleet.grow_to(count, token)
-            print(f"{count} nodes have joined", flush=True)  # noqa: T201
-            await asyncio.sleep(settle_s)
-            costs.append(await fleet.cost(measured_s, joined_s))
-        (directory / RESULT).write_bytes(msgspec.json.encode(costs))
-        os._exit(0)  # The kernel ends all other processes in the namespaces.
-
-
-def main() -> None:
-    """Measure with the arguments DIRECTORY SETTLE_S MEASURED_S COUNT..., and write the result into DIRECTORY."""
-    if os.getpid() != 1:
-        sys.exit("this module must run in its own namespaces. Use: lab bench nodes")
-    directory, settle_s, measured_s, *counts = sys.argv[1:]
-    isolate(Path(directory))
-    steps = _measure_steps(Path(directory), float(settle_s), float(measured_s), [*map(int, counts)])
-    try:
-        asyncio.run(steps)
-    except* (NotRunning, CommandError) as errors:
-        print(errors.exceptions[0], file=sys.stderr, flush=True)  # noqa: T201
-        os._exit(1)
+async def _main(settle_s: str, measured_s: str, *counts: str) -> None:
+    """Measure the swarm with each number of nodes in ``counts``, and send the results."""
+    with player_process():
+        directory, costs = run_directory(), list[FleetCost]()
+        isolate(directory)
+        engine_pid = _start_host(directory)
+        # A real node does this too. Otherwise its connections time out on a busy machine.
+        raise_priority()
+        async with asyncio.TaskGroup() as tasks:
+            fleet = _GrowingFleet(directory, engine_pid, tasks)
+            token = await fleet.create_token()
+            tasks.create_task(_visit_site())
+            tasks.create_task(fleet.copy_host())
+            for count in counts:
+                joined_s = await fleet.grow_to(int(count), token)
+                report(f"{count} nodes have joined")
+                await asyncio.sleep(float(settle_s))
+                costs.append(await fleet.cost(float(measured_s), joined_s))
+            send_result(costs)
+            os._exit(0)  # The task group would wait for the nodes, which run forever.
 
 
 if __name__ == "__main__":
-    main()
+    asyncio.run(_main(*sys.argv[1:]))

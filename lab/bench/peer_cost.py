@@ -1,21 +1,18 @@
 """Benchmark of idle CPU and memory use, side by side with Netdata and Monit on the same fleet."""
 
+import asyncio
 import os
 import shutil
-import subprocess
-import sys
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-import msgspec
-
 from engine.cli import CommandError
-from engine.core.process.fork_server import CODE_ROOT
-from engine.core.process.parent_watch import die_with_parent_hook
 from lab.bench import peer_fleet
 from lab.bench.figure import Figure
 from lab.bench.peer_fleet import MONIT, NETDATA, PRODUCT, ToolCost
+from lab.harness.environments import EmptyNamespaces
+from lab.harness.runner import Runner
 
 CPU_TARGET, LARGE_CPU_TARGET = 4.0, 8.0
 """Targets for six and for ``LARGE_FLEET`` services, as multiples of Netdata's use in the same run."""
@@ -47,41 +44,25 @@ def bench(peers: Path, idle_s: float) -> list[Figure]:
     """
     if problem := missing_peers(peers):
         raise CommandError(problem)
-    arguments = (peer_fleet.__name__, str(peers.resolve()), str(idle_s))
+    arguments = (str(peers.resolve()), str(idle_s))
     small, large = (
-        msgspec.json.decode(run_isolated(*arguments, str(it)), type=dict[str, ToolCost])
-        for it in (len(peer_fleet.PORTS), LARGE_FLEET)
+        run_isolated(peer_fleet.__name__, dict[str, ToolCost], *arguments, str(services))
+        for services in (len(peer_fleet.PORTS), LARGE_FLEET)
     )
     return [*figures(small), *figures(large, is_large=True)]
 
 
-def run_isolated(module: str, *arguments: str) -> bytes:
-    """Run ``module`` in new network, PID and mount namespaces, and return the result that it writes.
-
-    Its arguments are a temporary directory for that result, and then ``arguments``.
+def run_isolated[Costs](module: str, kind: type[Costs], *arguments: str) -> Costs:
+    """Run the player ``module`` in empty namespaces and return its result. Only a failure leaves logs.
 
     Raises:
-        CommandError: Namespaces are not available, or the module failed.
+        CommandError: Namespaces are not available, or the player failed.
     """
-    unshare = shutil.which("unshare")
-    if unshare is None:
-        raise CommandError("unshare was not found. Install the package util-linux")
-    as_root = () if os.geteuid() == 0 else ("--user", "--map-root-user")
-    with tempfile.TemporaryDirectory(prefix="ic-bench-", ignore_cleanup_errors=True) as directory:
-        ended = subprocess.run(
-            (
-                *(unshare, *as_root, "--net", "--pid", "--mount-proc", "--fork", "--kill-child"),
-                *(sys.executable, "-m", module, directory, *arguments),
-            ),
-            cwd=CODE_ROOT,
-            stderr=subprocess.PIPE,
-            text=True,
-            check=False,
-            preexec_fn=die_with_parent_hook(os.getpid()),
-        )
-        if ended.returncode:
-            raise CommandError(f"the benchmark failed: {ended.stderr.strip()}")
-        return (Path(directory) / peer_fleet.RESULT).read_bytes()
+    directory = Path(tempfile.mkdtemp(prefix="ic-bench-"))
+    runner = Runner(EmptyNamespaces("benchmark", directory), module, kind)
+    result = asyncio.run(runner.run_once(*arguments))
+    shutil.rmtree(directory, ignore_errors=True)
+    return result.recording
 
 
 def figures(costs: Mapping[str, ToolCost], *, is_large: bool = False) -> list[Figure]:

@@ -1,13 +1,10 @@
 """Runs Incident Commander, Netdata and Monit on one idle fleet and measures each of them.
 
-This module is the first process of new network, PID and mount namespaces (``lab.bench.peer_cost``
-creates them). The kernel ends all other processes in the namespaces when this one exits.
+This module is a player for ``EmptyNamespaces``, in which ``lab.bench.peer_cost`` starts it.
 """
 
-import fcntl
 import os
 import socket
-import struct
 import subprocess
 import sys
 import time
@@ -22,16 +19,21 @@ from engine.cli.instance_config import data_dir_for
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import CODE_ROOT
 from engine.host.procfs import read_all_process_stats, ticks_per_second
+from lab.harness.player import (
+    HarnessError,
+    player_process,
+    run_directory,
+    send_result,
+    start_loopback,
+)
 
 PRODUCT, NETDATA, MONIT = "Incident Commander", "Netdata", "Monit"
 PORTS = range(8101, 8107)
 START_TIMEOUT_S = 240.0
 SETTLE_S = 120.0
 """Time before the measurement, in which Incident Commander becomes idle and Netdata's unused plugins exit."""
-RESULT = "result.json"
 SYSTEM_INFO = "system-info.sh"
 _MAIN = (sys.executable, str(CODE_ROOT / "main.py"))
-_SIOCSIFFLAGS, _IFF_UP = 0x8914, 0x1
 _SERVICE = """\
 import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -56,10 +58,6 @@ class ToolCost(msgspec.Struct, frozen=True):
     processes: int
     written_mb_per_hour: float = 0.0
     """What the running processes sent to the storage layer (``write_bytes`` in proc(5))."""
-
-
-class NotRunning(Exception):
-    """The test fleet or a monitoring tool did not start, or has exited."""
 
 
 def process_tree(root: int) -> dict[int, float]:
@@ -117,8 +115,7 @@ def _pss_mb(pid: int) -> float:
 
 def isolate(directory: Path) -> None:
     """Bring up the loopback interface, and hide the host's sockets and the user's home directory."""
-    with socket.socket() as it:
-        fcntl.ioctl(it, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
+    start_loopback()
     subprocess.run(("mount", "-t", "tmpfs", "tmpfs", "/run"), check=True)
     for name in [it for it in os.environ if it.startswith("XDG_")]:
         del os.environ[name]
@@ -135,7 +132,7 @@ def _start(name: str, argv: Sequence[str | Path], **environment: str) -> subproc
 
 def _require_running(name: str, process: subprocess.Popen[bytes]) -> None:
     if process.poll() is not None:
-        raise NotRunning(f"{name} exited with code {process.returncode}: {_log_tail(name)}")
+        raise HarnessError(f"{name} exited with code {process.returncode}: {_log_tail(name)}")
 
 
 def _log_tail(name: str) -> str:
@@ -147,7 +144,9 @@ def _wait_for(name: str, process: subprocess.Popen[bytes], is_up: Callable[[], b
     while not is_up():
         _require_running(name, process)
         if time.monotonic() > deadline:
-            raise NotRunning(f"{name} did not start in {START_TIMEOUT_S:.0f} s: {_log_tail(name)}")
+            raise HarnessError(
+                f"{name} did not start in {START_TIMEOUT_S:.0f} s: {_log_tail(name)}"
+            )
         time.sleep(0.2)
 
 
@@ -194,7 +193,7 @@ def start_product(directory: Path) -> subprocess.Popen[bytes]:
     """Run ``connect`` with its defaults, start the engine, and wait until it accepts UI clients."""
     scope = ("--only", "supervisord", "--supervisord", directory / "supervisor.sock")
     if _start("connect", (*_MAIN, "connect", "--yes", "--no-start", *scope)).wait():
-        raise NotRunning(f"connect failed: {_log_tail('connect')}")
+        raise HarnessError(f"connect failed: {_log_tail('connect')}")
     engine = _start(PRODUCT, (*_MAIN, "serve", "engine", "--config", directory / FILE))
     _wait_for(PRODUCT, engine, DataPaths(data_dir_for(directory / FILE)).stream_address.exists)
     return engine
@@ -264,13 +263,11 @@ def _start_monit(directory: Path, peers: Path, ports: Sequence[int]) -> subproce
     return _start(MONIT, argv, LD_LIBRARY_PATH=_libraries(peers))
 
 
-def compare(
-    directory: Path, peers: Path, idle_s: float, services: int = len(PORTS)
-) -> dict[str, ToolCost]:
+def compare(directory: Path, peers: Path, idle_s: float, services: int) -> dict[str, ToolCost]:
     """Start the fleet and the three tools, and return the resource use of each tool over ``idle_s``.
 
     Raises:
-        NotRunning: The fleet or a tool did not start, or exited before the end.
+        HarnessError: The fleet or a tool did not start, or exited before the end.
     """
     ports = range(PORTS.start, PORTS.start + services)
     fleet = start_fleet(directory, ports)
@@ -288,16 +285,11 @@ def compare(
 
 
 def main() -> None:
-    """Measure with the arguments DIRECTORY PEERS SECONDS [SERVICES], and write the result into DIRECTORY."""
-    if os.getpid() != 1:
-        sys.exit("this module must run in its own namespaces. Use: lab bench peers")
-    directory, peers = Path(sys.argv[1]), Path(sys.argv[2])
-    isolate(directory)
-    try:
-        costs = compare(directory, peers, float(sys.argv[3]), *map(int, sys.argv[4:5]))
-    except NotRunning as error:
-        sys.exit(str(error))
-    (directory / RESULT).write_bytes(msgspec.json.encode(costs))
+    """Measure with the arguments PEERS SECONDS SERVICES, and send the result."""
+    with player_process():
+        peers, idle_s, services = sys.argv[1:]
+        isolate(run_directory())
+        send_result(compare(run_directory(), Path(peers), float(idle_s), int(services)))
 
 
 if __name__ == "__main__":

@@ -122,11 +122,6 @@ class VirtualSwarm:
             if not spoke:
                 return
 
-    @property
-    def is_at_work(self) -> bool:
-        """Whether an open incident is still being handled automatically, without escalation."""
-        return any(it.status.is_automatic for it in self.council.open_incidents)
-
     def _to_be_done(self) -> Iterator[tuple[Certificate, bool]]:
         for incident in self.council.open_incidents:
             certificate = incident.attempt.certificate

@@ -55,7 +55,6 @@ class InjectedShopFault(NamedTuple):
 
 STATELESS = tuple(spec.name for spec in SHOP.service if not spec.stateful)
 BACKENDS = tuple(name for name in STATELESS if name != "gateway")
-HTTP_CALLEES = tuple(call.callee for call in SHOP.call if call.protocol == "http")
 KINDS = (
     FaultKind.CRASH,
     FaultKind.HANG,

@@ -29,7 +29,7 @@ def run_demo(*, install: bool) -> int:
     """
     ensure_emulator(install=install)
     from infra.localaws import LocalAwsFailed
-    from lab.scorecard.responder import HarnessError
+    from lab.harness.player import HarnessError
 
     with tempfile.TemporaryDirectory(prefix="aws-demo-", ignore_cleanup_errors=True) as name:
         Path(name).chmod(0o711)  # Under root, PostgreSQL runs as another user.

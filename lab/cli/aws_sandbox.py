@@ -13,7 +13,7 @@ from infra.localaws import LocalAwsFailed
 from lab.aws_account.product import forget_own_account
 from lab.aws_account.sandbox import running_sandbox
 from lab.aws_account.scenarios import SCENARIOS
-from lab.scorecard.responder import HarnessError
+from lab.harness.player import HarnessError
 
 
 def run_sandbox() -> int:

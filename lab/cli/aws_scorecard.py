@@ -1,9 +1,8 @@
 """``lab aws``: scores the product on a sample AWS account in the emulator."""
 
 import argparse
+import asyncio
 import os
-import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
@@ -11,6 +10,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
+from lab.harness.environments import EmptyNamespaces
+from lab.harness.results import (
+    ResultStore,
+)
+from lab.harness.runner import Runner
+from lab.harness.table import format_table
 
 if TYPE_CHECKING:
     from lab.aws_account.player import Score
@@ -18,10 +23,6 @@ if TYPE_CHECKING:
 __all__ = ["add_arguments", "run"]
 
 ROUND_TIMEOUT_S = 1_800
-_ISOLATED = (
-    *("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"),
-    *("bash", "-c", 'ip link set lo up; "$@" & wait $!', "bash"),
-)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -60,7 +61,7 @@ def run(args: argparse.Namespace) -> int:
     if args.database_account and args.account != "shop":
         raise CommandError("--database-account needs --account shop", exit_code=2)
     ensure_emulator(install=True)
-    if getattr(args, "sandbox", False):
+    if args.sandbox:
         from lab.cli.aws_sandbox import run_sandbox
 
         return run_sandbox()
@@ -68,7 +69,8 @@ def run(args: argparse.Namespace) -> int:
 
     account, scenarios = ACCOUNTS[args.account]
     if args.list:
-        print(*(f"{name:22}{it.inject.__doc__}" for name, it in scenarios.items()), sep="\n")
+        listed = ((name, it.inject.__doc__ or "") for name, it in scenarios.items())
+        print(*format_table(listed), sep="\n")
         return 0
     if unknown := set(args.scenarios) - scenarios.keys():
         raise CommandError(f"there is no scenario {min(unknown)!r}. --list shows them", exit_code=2)
@@ -90,26 +92,23 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _play(names: Sequence[str], args: argparse.Namespace) -> Iterator[Score]:
-    import msgspec
-
-    from lab.aws_account.player import RESULT_FILE, Score
-    from lab.scorecard.fleets import CHECKOUT
+    from lab.aws_account.player import Score
 
     if args.output:
         args.output.mkdir(parents=True, exist_ok=True)
     directory = Path(tempfile.mkdtemp(prefix=f"{names[0]}-", dir=args.output)).resolve()
     directory.chmod(0o711)  # PostgreSQL runs as another user.
-    print(f"Playing {', '.join(names)} in {directory} (5 to 12 min)", flush=True)
-    player = (sys.executable, "-m", "lab.aws_account.player", str(directory), args.account)
-    with (directory / "player.log").open("wb") as log:
-        argv = (*_ISOLATED, *player, *names, *["--database-account"] * args.database_account)
-        subprocess.run(
-            argv, cwd=CHECKOUT, stdout=log, stderr=log, check=False, timeout=ROUND_TIMEOUT_S
-        )
-    if not (directory / RESULT_FILE).exists():
-        print("  not scored; see player.log", flush=True)
+    print(f"Playing {', '.join(names)} (5 to 12 min)", flush=True)
+    runner = Runner(EmptyNamespaces(args.account, directory), "lab.aws_account.player", list[Score])
+    options = ["--database-account"] if args.database_account else []
+    playing = runner.run_once(args.account, *names, *options)
+    try:
+        result = asyncio.run(asyncio.wait_for(playing, ROUND_TIMEOUT_S))
+    except (CommandError, TimeoutError) as error:
+        print(f"  not scored: {str(error) or 'the time is up'}", flush=True)
         return
-    for it in msgspec.json.decode((directory / RESULT_FILE).read_bytes(), type=list[Score]):
+    ResultStore(directory, list[Score]).save("scores", result)
+    for it in result.recording:
         results = {
             "no incident" if it.noticed_s is None else f"noticed after {it.noticed_s} s": True,
             f"{it.incidents} incidents": it.incidents > 1,

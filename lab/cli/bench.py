@@ -8,8 +8,6 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-import msgspec
-
 from chaos.drill.environment import EnvironmentFailure
 from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
@@ -20,9 +18,13 @@ from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
 from engine.core.codec import Malformed
 from lab.bench import consensus, stream, under_attack
 from lab.bench.bench_session import BenchSession
-from lab.bench.figure import Figure, json_rows, table
+from lab.bench.figure import Figure, table
 from lab.bench.idle_cost import IdleCostSample, figures, sample
-from lab.cli.drill import interruptible, machine
+from lab.harness.results import (
+    machine,
+    write_json,
+)
+from lab.harness.runner import interruptible
 
 __all__ = ["add_arguments", "run"]
 
@@ -348,12 +350,10 @@ def _fleets(services: int | None, sitting: BenchSession) -> list[Callable[[], li
 
 
 def _peers(args: argparse.Namespace, sitting: BenchSession) -> list[Figure]:
-    from lab.bench import peer_cost
-    from lab.cli.scorecard import default_cache
-    from lab.scorecard import cost
+    from lab.bench import fleet_cost, peer_cost
 
-    if fleet := getattr(args, "fleet", None):
-        found = cost.bench(fleet, args.peers, args.idle, default_cache(), sitting)
+    if args.fleet:
+        found = fleet_cost.bench(args.fleet, args.peers, args.idle, sitting)
     else:
         found = peer_cost.bench(args.peers, args.idle)
     sitting(f"Load average {os.getloadavg()[0]:.1f} at the end.")
@@ -386,8 +386,7 @@ def _report_results(args: argparse.Namespace, sitting: BenchSession, broken: str
     if found:
         print(f"\n{table(found)}")
     if found and args.json is not None:
-        report = {"machine": machine(), "figures": json_rows(found)}
-        args.json.write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2))
+        write_json(args.json, {"machine": machine(), "figures": found})
     if broken:
         raise CommandError(broken)
     if sitting.interrupted:

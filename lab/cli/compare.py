@@ -21,6 +21,7 @@ from lab.evaluation.pairing import (
     gates,
     table,
 )
+from lab.harness.table import format_table
 
 CHOSEN = (
     "Leave one system out: each system is scored with our variant that does best on the "
@@ -157,20 +158,23 @@ def _print(
     names_variant: bool,
 ) -> None:
     more = "more" if measure.sign > 0 else "less"
-    print(
-        f"\n| {measure.name} ({more} is better) | n | own | best baseline | better by [95 %]"
-        " | baseline chosen elsewhere | constant list | chance |"
-    )
-    print("| --- | --- | --- | --- | --- | --- | --- | --- |")
-    for row in rows:
-        interval = f"{row.difference:+.2f} [{row.low:+.2f}, {row.high:+.2f}]"
-        variant = f" {Path(row.variant).name}" if names_variant else ""
-        print(
-            f"| {row.group} | {row.n} | {row.own:.2f}{variant} | {row.baseline:.2f} {row.name}"
-            f" | {interval} | {row.elsewhere:.2f}"
-            f" | {_figure(row.constant)} | {_figure(row.chance)} |"
+    table = [
+        (
+            *(f"{measure.name} ({more} is better)", "n", "own", "best baseline"),
+            *("better by [95 %]", "baseline chosen elsewhere", "constant list", "chance"),
         )
-    print()
+    ]
+    for row in rows:
+        variant = f" {Path(row.variant).name}" if names_variant else ""
+        own, baseline = f"{row.own:.2f}{variant}", f"{row.baseline:.2f} {row.name}"
+        interval = f"{row.difference:+.2f} [{row.low:+.2f}, {row.high:+.2f}]"
+        others = map(_figure, (row.elsewhere, row.constant, row.chance))
+        table.append((row.group, str(row.n), own, baseline, interval, *others))
+    _print_table(table)
+
+
+def _print_table(rows: Sequence[Sequence[str]]) -> None:
+    print("", *format_table(rows, markdown=True), "", sep="\n")
 
 
 def _print_calibration(
@@ -185,18 +189,18 @@ def _print_calibration(
     if not rows:
         return
     sure = f"{HIGH_CONFIDENCE:.1f}".lstrip("0")
-    print(
-        "\n"
-        f"| {name}: top diagnosis | answers | right | confidence {sure} or more | right "
-        f"of these | {sure} or more, calibrated on the other systems | right of these |"
-    )
-    print("| --- |" + " --- |" * 6)
-    for row in rows:
-        print(
-            f"| {row.system} | {row.answers} | {row.right:.0f} | {row.said} | {row.said_right:.0f}"
-            f" | {row.fitted} | {row.fitted_right:.0f} |"
+    table = [
+        (
+            *(f"{name}: top diagnosis", "answers", "right"),
+            *(f"confidence {sure} or more", "right of these"),
+            *(f"{sure} or more, calibrated on the other systems", "right of these"),
         )
-    print(f"\nCalibrated on all systems: log odds × {fit.slope:.2f} {fit.intercept:+.2f}\n")
+    ]
+    for row in rows:
+        counts = (row.answers, row.right, row.said, row.said_right, row.fitted, row.fitted_right)
+        table.append((row.system, *(f"{count:.0f}" for count in counts)))
+    _print_table(table)
+    print(f"Calibrated on all systems: log odds × {fit.slope:.2f} {fit.intercept:+.2f}\n")
 
 
 def _figure(value: float | None, digits: int = 2) -> str:
@@ -215,15 +219,11 @@ def _print_single_series(
         found = [single_series.series_of(case, lines.get(case.recording.id)) for case in cases]
         series = [each for each in found if each is not None]
         if any(each.windows for each in series):
-            rows.append((name, [_rate(series, recall) for recall in single_series.RECALLS]))
-    if not rows:
-        return
-    heads = " | ".join(f"recall {recall:.0%}" for recall in single_series.RECALLS)
-    print(f"\n| false alarms per metric-day, single series | {heads} |")
-    print("| --- |" + " --- |" * len(single_series.RECALLS))
-    for name, rates in rows:
-        print(f"| {name} | " + " | ".join(f"{rate:.2f}" for rate in rates) + " |")
-    print()
+            rates = (_figure(_rate(series, recall)) for recall in single_series.RECALLS)
+            rows.append((name, *rates))
+    if rows:
+        recalls = (f"recall {recall:.0%}" for recall in single_series.RECALLS)
+        _print_table([("false alarms per metric-day, single series", *recalls), *rows])
 
 
 def _print_nab_scores(
@@ -244,28 +244,21 @@ def _print_nab_scores(
         counts = [sum(map(len, each.values())) for each in series]
         series = [each for each, count in zip(series, counts, strict=True) if count == max(counts)]
         if any(each.windows for kind in series[0].values() for each in kind):
-            rows.append(
-                (
-                    name,
-                    [
-                        nab_score.compute_nab_score(series, profile)
-                        for profile in nab_score.PROFILES
-                    ],
-                )
-            )
+            cells = [name]
+            for profile in nab_score.PROFILES:
+                score = nab_score.compute_nab_score(series, profile)
+                cells += (_figure(score.in_sample, 1), _figure(score.left_out, 1))
+            rows.append(cells)
     if not rows:
         return
-    heads = " | ".join(f"{profile.name} | held out" for profile in nab_score.PROFILES)
+    headings = ["NAB score, single series"]
+    for profile in nab_score.PROFILES:
+        headings += (profile.name, "held out")
     print(
         'The threshold and variant are tuned on all series. For "held out", they are tuned '
-        "on the other kinds of series.\n"
+        "on the other kinds of series."
     )
-    print(f"| NAB score, single series | {heads} |")
-    print("| --- |" + " --- | --- |" * len(nab_score.PROFILES))
-    for name, found in rows:
-        figures = (f"{each.in_sample:.1f} | {_figure(each.left_out, 1)}" for each in found)
-        print(f"| {name} | " + " | ".join(figures) + " |")
-    print()
+    _print_table([headings, *rows])
 
 
 def _rate(series: Sequence[single_series.ScoredSeries], recall: float) -> float:

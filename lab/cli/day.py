@@ -12,6 +12,8 @@ from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
+from lab.harness.results import machine, write_json
+from lab.harness.table import format_table
 
 if TYPE_CHECKING:
     from engine.config.loader import EngineSettings
@@ -73,7 +75,7 @@ def run(args: argparse.Namespace) -> int:
         CommandError: The file is invalid, or no instance monitors the fleet.
     """
     from engine.config.loader import settings_of
-    from lab.cli.drill import interruptible
+    from lab.harness.runner import interruptible
     from lab.soak.observed_instance import ObservedInstance
     from lab.soak.progress import SoakProgressFile, progress_file_path
 
@@ -152,13 +154,14 @@ async def _measure(
 
 
 def _list(scenes: Sequence[CustomSoakScenario | BuiltinSoakScenario]) -> None:
-    width = max(len(it.name) for it in scenes)
+    rows = []
     for scene in scenes:
-        kind = "quiet" if scene.quiet else "work " if scene.planned else "fault"
+        kind = "quiet" if scene.quiet else "work" if scene.planned else "fault"
         ends = (
             f" ({', '.join(scene.remedies)} on {' or '.join(scene.blamed)})" if scene.blame else ""
         )
-        print(f"{scene.name:{width}}  {kind}  {scene.about}{ends}".rstrip())
+        rows.append((scene.name, kind, f"{scene.about}{ends}"))
+    print(*format_table(rows), sep="\n")
 
 
 async def _play(
@@ -267,11 +270,5 @@ def _write(file: Path | None, told: dict[str, object]) -> None:
 
     Do nothing if ``file`` is None.
     """
-    import msgspec
-
-    from engine.core.io.files import replace_file
-    from lab.cli.drill import machine
-
     if file is not None:
-        told = {"machine": machine(), **told}
-        replace_file(file, msgspec.json.format(msgspec.json.encode(told), indent=2) + b"\n")
+        write_json(file, {"machine": machine(), **told})

@@ -2,14 +2,8 @@
 
 import argparse
 import asyncio
-import os
-import platform
-import signal
 import sys
-from collections.abc import Coroutine
 from pathlib import Path
-
-import msgspec
 
 from chaos.cli.agent_faults import AGENT_FAULTS, byzantine_agent_of, swarm_size_for
 from chaos.cli.experiment_selection import print_experiments, supported_experiments
@@ -40,8 +34,9 @@ from engine.cli.extras import ensure
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.codec import Malformed
-from engine.core.io.files import replace_file
 from engine.core.process.instance_lock import acquire_instance_lock
+from lab.harness.results import machine, write_json
+from lab.harness.runner import interruptible
 
 __all__ = ["AGENT_FAULTS", "add_arguments", "byzantine_agent_of", "run", "swarm_size_for"]
 
@@ -206,26 +201,6 @@ def _run(args: argparse.Namespace) -> int:
     return asyncio.run(interruptible(work))
 
 
-async def interruptible(work: Coroutine[None, None, int]) -> int:
-    """Run ``work`` and cancel it on a signal, so that it can stop everything that it started."""
-    task = asyncio.create_task(work)
-    loop = asyncio.get_running_loop()
-    stopped_by: list[signal.Signals] = []
-
-    def stop(number: signal.Signals) -> None:
-        # Cancel only once: a second Ctrl-C must not interrupt the cleanup.
-        if not stopped_by:
-            task.cancel()
-        stopped_by.append(number)
-
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        loop.add_signal_handler(number, stop, number)
-    try:
-        return await task
-    except asyncio.CancelledError:
-        return 128 + (stopped_by[0] if stopped_by else signal.SIGINT)
-
-
 async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int:
     from engine.incidents.postmortem.wording import format_elapsed
     from lab.comparison.schedule import PlannedRun, expected_s
@@ -341,7 +316,7 @@ async def _kill_matrix(args: argparse.Namespace) -> int:
     records = await run_cells(cells, lambda line: print(line, flush=True))
     if args.json is not None:
         report = {"machine": machine(), "seed": args.seed, "cells": records}
-        Path(args.json).write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2))
+        write_json(Path(args.json), report)
     failed = [record for record in records if record.failure]
     missed = sum(not record.killed for record in records)
     gone = [record.fault_gone_s for record in records if record.fault_gone_s is not None]
@@ -353,21 +328,6 @@ async def _kill_matrix(args: argparse.Namespace) -> int:
     return 1 if failed else 0
 
 
-def machine() -> dict[str, str | int | float]:
-    """Return a description of this machine to store with measurements."""
-    return {
-        "system": f"{platform.system()} {platform.release()}",
-        "architecture": platform.machine(),
-        "python": platform.python_version(),
-        "cores": os.cpu_count() or 0,
-        "memory_bytes": os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
-        "load": round(os.getloadavg()[0], 2),
-    }
-
-
 def write_report(records: list[RunRecord], path: Path) -> None:
     """Write all runs so far to ``path`` atomically, so that an interrupted series loses nothing."""
-    report = msgspec.json.format(
-        msgspec.json.encode(DrillReport(machine(), tuple(records))), indent=2
-    )
-    replace_file(path, report + b"\n")
+    write_json(path, DrillReport(machine(), tuple(records)))

@@ -2,22 +2,15 @@
 
 import argparse
 import asyncio
-import os
-from functools import partial
-from pathlib import Path
-
-import msgspec
-import platformdirs
 
 from engine.cli import CommandError
-from engine.core.io.files import replace_file
-from lab.cli.scorecard import CACHE_VARIABLE
-from lab.prevention import player
+from lab.harness.environments import ReferenceFleet, default_cache
+from lab.harness.fleets import load_fleet
+from lab.harness.results import ResultStore
+from lab.harness.runner import Runner
+from lab.harness.table import format_table
 from lab.prevention.scenarios import fleets_with_trends, load_trends
-from lab.prevention.scoring import Outcome, Run, Score, score, side_effects, totals
-from lab.scorecard.fleets import load_fleet
-from lab.scorecard.results import ResultStore
-from lab.scorecard.runner import FleetRunner
+from lab.prevention.scoring import HEADINGS, Outcome, Run, Score, score, side_effects, totals
 
 MODES = ("control", "product")
 
@@ -42,33 +35,29 @@ def run(arguments: argparse.Namespace) -> int:
     known = fleets_with_trends()
     if unknown := set(arguments.fleets).difference(known):
         raise CommandError(f"{min(unknown)} has no slow faults. Use one of {', '.join(known)}.")
-    default = platformdirs.user_cache_path("incident-commander") / "fleets"
-    cache = Path(os.environ.get(CACHE_VARIABLE) or default).resolve()
     scores: list[Score] = []
     for fleet in arguments.fleets or known:
-        paths = {it: cache / fleet / f"prevention-{it}.json" for it in MODES}
-        for mode, path in paths.items():
+        store = ResultStore(default_cache() / fleet, Run)
+        for mode in MODES:
             if arguments.only in (None, mode):
-                replace_file(path, _play(fleet, mode, cache))
-        if missing := [mode for mode, it in paths.items() if not it.exists()]:
-            print(f"{fleet}: no score yet. Run `lab prevention {fleet} --only {missing[0]}`.")
-            continue
-        control, played = (msgspec.json.decode(it.read_bytes(), type=Run) for it in paths.values())
-        scenarios = load_trends(fleet).scenario
-        for it in scenarios:
-            scores.append(score(it, played, control))
-            print(f"{fleet}: {it.name} ({it.resource}): {scores[-1]}")
-        print(f"{fleet}: {side_effects(scenarios, played)}")
+                runner = Runner(ReferenceFleet(load_fleet(fleet)), "lab.prevention.player", Run)
+                store.save(f"prevention-{mode}", asyncio.run(runner.run_once(fleet, mode)))
+        control, product = (store.load(f"prevention-{mode}") for mode in MODES)
+        if control and product:
+            scores += _print_scores(fleet, product.recording, control.recording)
+        else:
+            missing = "product" if control else "control"
+            print(f"{fleet}: no score yet. Run `lab prevention {fleet} --only {missing}`.")
     print(totals(scores))
     bad = (Outcome.FALSE_ALARM, Outcome.UNPROVEN)
     return int(any(it.has_lost_data or it.outcome in bad for it in scores))
 
 
-def _play(fleet: str, mode: str, cache: Path) -> bytes:
-    if os.geteuid():
-        raise CommandError("A reference fleet needs root. Run this command with sudo.")
-    report = partial(print, flush=True)
-    runner = FleetRunner(load_fleet(fleet), "", cache, ResultStore(cache), "", report)
-    if (out := asyncio.run(runner.run_module(player.__name__, (fleet, mode)))) is None:
-        raise CommandError(f"The {mode} run of {fleet} failed. See the log that is named above.")
-    return (out / player.RESULT).read_bytes()
+def _print_scores(fleet: str, product: Run, control: Run) -> list[Score]:
+    scenarios = load_trends(fleet).scenario
+    scores = [score(scenario, product, control) for scenario in scenarios]
+    rows = [("fleet", "scenario", "resource", *HEADINGS)]
+    for scenario, scored in zip(scenarios, scores, strict=True):
+        rows.append((fleet, scenario.name, scenario.resource, *scored.cells()))
+    print(*format_table(rows), f"{fleet}: {side_effects(scenarios, product)}", "", sep="\n")
+    return scores

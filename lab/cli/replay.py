@@ -9,11 +9,10 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
-import msgspec
-
 from engine.cli import CommandError
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
+from lab.harness.results import format_json
 from lab.replay.report import result_lines, total_lines
 from lab.replay.suite import RECORDINGS_DIR, ReplayResult, accept, find_recordings, replay_file
 
@@ -102,7 +101,7 @@ def run(args: argparse.Namespace) -> int:
     except (Malformed, OSError) as error:
         raise CommandError(str(error), exit_code=2) from None
     if args.json:
-        print(msgspec.json.format(msgspec.json.encode(results)).decode())
+        print(format_json(results))
     elif len(results) > 1:
         print("", *total_lines(results), sep="\n")
     return int(not args.accept and any(it.regressions for it in results))

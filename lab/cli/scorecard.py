@@ -2,24 +2,23 @@
 
 import argparse
 import asyncio
-import compileall
 import os
-import signal
-import sys
-import time
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import msgspec
-import platformdirs
 
 from engine.cli import CommandError
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
-from engine.core.io.files import replace_file
-from lab.replay.cutting import save_recordings
-from lab.scorecard.comparison import Pair, compare, comparison_lines
-from lab.scorecard.fleets import (
+from lab.harness.environments import (
+    CACHE_VARIABLE,
+    ReferenceFleet,
+    default_cache,
+    require_root,
+)
+from lab.harness.fleets import (
     CHECKOUT,
     GROUPS,
     FaultScene,
@@ -29,17 +28,61 @@ from lab.scorecard.fleets import (
     load_fleet,
     selectors_of,
 )
+from lab.harness.results import (
+    Result,
+    ResultStore,
+    current_commit,
+    fleet_version,
+    format_json,
+    write_json,
+)
+from lab.harness.runner import Runner, interruptible, print_progress, run_in_parallel
+from lab.harness.table import format_table
+from lab.replay.cutting import save_recordings
+from lab.scorecard.comparison import Pair, compare, comparison_lines, summarize_impact
 from lab.scorecard.impact import measure
-from lab.scorecard.inspection_scores import InspectionScore, inspection_lines, judge_inspection
+from lab.scorecard.inspection_scores import (
+    InspectionScore,
+    inspection_lines,
+    judge_inspection,
+    summarize_inspection,
+)
 from lab.scorecard.judge import judge
+from lab.scorecard.recording import Recording
 from lab.scorecard.responder import INSPECT, MONIT, PRODUCT, RESPONDERS
-from lab.scorecard.results import ResponderStores, ResultStore
-from lab.scorecard.runner import FleetRunner, label_of
-from lab.scorecard.table import Report, Row, gate_of, table_lines
+from lab.scorecard.table import Report, Row, gate_of, summarize, table_lines
 
-CACHE_VARIABLE = "INCIDENT_COMMANDER_FLEETS"
+UNPACK_MONIT = CHECKOUT / "lab" / "scorecard" / "monit" / "unpack.sh"
 EXIT_CODES = {"holds": 0, "broken": 1, "incomplete": 3}
 Selection = list[tuple[Fleet, list[Scene]]]
+
+
+class ResponderStores:
+    """The result stores of all responders.
+
+    The product's results apply to one commit, and Monit's to one version of a fleet's files.
+    A directory that the user has ``chosen`` holds the results of any version.
+    """
+
+    def __init__(self, cache: Path, chosen: Path | None, fleets: Sequence[Fleet], app: str) -> None:
+        self._cache = cache
+        self._chosen = chosen
+        self._app = app
+        self._commit = current_commit()
+        self._fleet_versions = {it.name: fleet_version(it.directory) for it in fleets}
+
+    def version(self, responder: str, fleet: Fleet) -> str:
+        """Return the version to which new results of ``responder`` on ``fleet`` apply."""
+        return self._fleet_versions[fleet.name] if responder == MONIT else self._commit
+
+    def store(self, responder: str, fleet: Fleet) -> ResultStore[Recording]:
+        """Return the store of the results of ``responder`` on ``fleet``."""
+        directory = self._chosen or self._cache / "results"
+        if responder != PRODUCT:
+            directory /= responder
+        if not self._chosen:
+            directory /= self.version(responder, fleet)
+        return ResultStore(directory / fleet.label(self._app), Recording)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -136,24 +179,24 @@ def run(args: argparse.Namespace) -> int:
     """
     selection = _select(args)
     if args.list:
-        for fleet, scenes in selection:
-            for scene in scenes:
-                kind = "fault" if isinstance(scene, FaultScene) else "quiet"
-                print(f"{fleet.name:<10} {scene.name:<18} {kind}  {scene.summary}")
+        listed = [
+            (fleet.name, it.name, "fault" if isinstance(it, FaultScene) else "quiet", it.summary)
+            for fleet, scenes in selection
+            for it in scenes
+        ]
+        print(*format_table(listed), sep="\n")
         return 0
     cache = Path(args.cache).resolve() if args.cache else default_cache()
-    stores = ResponderStores(cache, args.results, [fleet for fleet, _ in selection])
-    stopped_by = 0 if args.report else _play(args, selection, cache, stores)
+    stores = ResponderStores(cache, args.results, [fleet for fleet, _ in selection], args.app)
+    signal_code = 0 if args.report else _play(args, selection, cache, stores)
     if args.responder == INSPECT:
         code = _report_inspections(args, selection, stores)
-        return 128 + stopped_by if stopped_by else code
-    for fleet, scenes in selection if args.recordings and not stopped_by else ():
-        store, label = stores.store(PRODUCT, fleet), label_of(fleet, args.app)
+        return signal_code or code
+    for fleet, scenes in selection if args.recordings and not signal_code else ():
+        store, label = stores.store(PRODUCT, fleet), fleet.label(args.app)
         for line in save_recordings(store, label, scenes, args.recordings):
-            _progress(line)
-    chosen = [
-        (fleet, label_of(fleet, args.app), it) for fleet, scenes in selection for it in scenes
-    ]
+            print_progress(line)
+    chosen = [(fleet, fleet.label(args.app), it) for fleet, scenes in selection for it in scenes]
     rows = [_row(stores.store(PRODUCT, fleet), label, scene) for fleet, label, scene in chosen]
     pairs = [_pair(stores, *it) for it in chosen]
     gate = gate_of(rows)
@@ -164,7 +207,7 @@ def run(args: argparse.Namespace) -> int:
         fields["comparison"] = comparison = compare(pairs)
         lines = [*([] if args.responder == MONIT else [*lines, ""]), *comparison_lines(comparison)]
     _print_report(args, fields, lines)
-    return 128 + stopped_by if stopped_by else EXIT_CODES[gate]
+    return signal_code or EXIT_CODES[gate]
 
 
 def _report_inspections(
@@ -173,9 +216,9 @@ def _report_inspections(
     """Print the scores of ``inspect`` alone, and return the exit code."""
     scores: dict[str, InspectionScore] = {}
     for fleet, scenes in selection:
-        store, label = stores.store(INSPECT, fleet), label_of(fleet, args.app)
+        store, label = stores.store(INSPECT, fleet), fleet.label(args.app)
         for scene in scenes:
-            result = store.load(label, scene.name)
+            result = store.load(scene.name)
             recording = result.recording if result else None
             scores[f"{label}/{scene.name}"] = judge_inspection(scene, recording)
     gate = "holds" if scores and not any(it.invalid for it in scores.values()) else "incomplete"
@@ -186,10 +229,9 @@ def _report_inspections(
 
 
 def _print_report(args: argparse.Namespace, fields: object, lines: Sequence[str]) -> None:
-    report = msgspec.json.format(msgspec.json.encode(fields)).decode()
-    print(report if args.json == "-" else "\n".join(lines))
+    print(format_json(fields) if args.json == "-" else "\n".join(lines))
     if args.json not in (None, "-"):
-        replace_file(Path(args.json), report + "\n")
+        write_json(Path(args.json), fields)
 
 
 def _select(args: argparse.Namespace) -> Selection:
@@ -234,7 +276,7 @@ def _is_available(fleet: Fleet, args: argparse.Namespace) -> bool:
         return True
     if args.fleets:
         raise CommandError(f"The fleet {fleet.name} cannot run: {problem}.", exit_code=2)
-    _progress(f"{fleet.name}: skipped, because {problem}")
+    print_progress(f"{fleet.name}: skipped, because {problem}")
     return False
 
 
@@ -245,14 +287,8 @@ def _require_known(what: str, chosen: Sequence[str], known: Sequence[str]) -> No
             raise CommandError(f"There is no {what} {name!r}. Choices: {choices}.", exit_code=2)
 
 
-def default_cache() -> Path:
-    """Return the directory of the built fleets, unless an option names another."""
-    usual = platformdirs.user_cache_path("incident-commander") / "fleets"
-    return Path(os.environ.get(CACHE_VARIABLE) or usual).resolve()
-
-
-def _row(store: ResultStore, label: str, scene: Scene) -> Row:
-    is_fault, result = isinstance(scene, FaultScene), store.load(label, scene.name)
+def _row(store: ResultStore[Recording], label: str, scene: Scene) -> Row:
+    is_fault, result = isinstance(scene, FaultScene), store.load(scene.name)
     if result is None:
         return Row(label, scene.name, is_fault)
     score = judge(scene, result.recording)
@@ -260,7 +296,7 @@ def _row(store: ResultStore, label: str, scene: Scene) -> Row:
 
 
 def _pair(stores: ResponderStores, fleet: Fleet, label: str, scene: Scene) -> Pair:
-    results = (stores.store(it, fleet).load(label, scene.name) for it in (PRODUCT, MONIT))
+    results = (stores.store(it, fleet).load(scene.name) for it in (PRODUCT, MONIT))
     product, monit = (measure(scene, it.recording) if it else None for it in results)
     return Pair(label, scene.name, isinstance(scene, FaultScene), product, monit)
 
@@ -268,62 +304,63 @@ def _pair(stores: ResponderStores, fleet: Fleet, label: str, scene: Scene) -> Pa
 def _play(
     args: argparse.Namespace, selection: Selection, cache: Path, stores: ResponderStores
 ) -> int:
-    """Run the scenarios that have no valid stored result.
-
-    Return the number of the signal that interrupted the run, or 0 if there was none.
-    """
-
-    def store(fleet: Fleet) -> ResultStore:
-        return stores.store(args.responder, fleet)
-
-    def runner(fleet: Fleet) -> FleetRunner:
-        version = stores.version(args.responder, fleet)
-        return FleetRunner(fleet, args.app, cache, store(fleet), version, _progress, args.responder)
-
-    def is_due(fleet: Fleet, scene: Scene) -> bool:
-        score = _row(store(fleet), label_of(fleet, args.app), scene).score
-        return args.restart or score is None or bool(score.invalid)
-
-    due = [(fleet, [it for it in scenes if is_due(fleet, it)]) for fleet, scenes in selection]
-    count = sum(len(scenes) for _, scenes in due)
-    if count and os.geteuid() != 0:
-        raise CommandError("The fleets need root to create namespaces. Use sudo.", exit_code=2)
-    kept = sum(len(scenes) for _, scenes in selection) - count
-    directories = ", ".join(sorted({str(store(fleet).directory) for fleet, _ in selection}))
-    _progress(f"scenarios to run: {count}; already in {directories}: {kept}")
-    if not count:
-        return 0
-    for fleet, scenes in due:
-        for scene in scenes:
-            store(fleet).discard(label_of(fleet, args.app), scene.name)
-    # The checkout is read-only in a fleet, where each process would compile its imports again.
-    for package in ("engine", "chaos", "lab/scorecard"):
-        compileall.compile_dir(CHECKOUT / package, quiet=2)
-    work = [(runner(fleet), scenes) for fleet, scenes in due]
-    return asyncio.run(_play_fleets(work, args.jobs))
+    """Run the scenarios that have no valid stored result. Return 0, or the exit code of a signal."""
+    runs, due_count, directories = [], 0, set[str]()
+    for fleet, scenes in selection:
+        store = stores.store(args.responder, fleet)
+        directories.add(str(store.directory.parent))
+        if due := [it for it in scenes if args.restart or not _has_valid_result(store, it)]:
+            due_count += len(due)
+            runs.append(partial(_play_fleet, args, fleet, due, cache, stores))
+            # Without root, nothing runs that could replace the results.
+            require_root()
+            for scene in due:
+                store.discard(scene.name)
+    kept = sum(len(scenes) for _, scenes in selection) - due_count
+    where = ", ".join(sorted(directories))
+    print_progress(f"scenarios to run: {due_count}; already in {where}: {kept}")
+    if signal_code := asyncio.run(interruptible(run_in_parallel(runs, args.jobs))):
+        print_progress("the fleets have stopped; run the same command to continue")
+    return signal_code
 
 
-async def _play_fleets(work: Sequence[tuple[FleetRunner, list[Scene]]], jobs: int) -> int:
-    slots, stopped_by = asyncio.Semaphore(jobs), 0
-
-    async def play(runner: FleetRunner, scenes: list[Scene]) -> None:
-        async with slots:
-            await runner.play(scenes)
-
-    def stop(number: int) -> None:
-        nonlocal stopped_by
-        if not stopped_by:  # A second signal must not interrupt the cleanup.
-            stopped_by = number
-            for task in tasks:
-                task.cancel()
-            _progress("stopping the fleets; run the same command to continue")
-
-    async with asyncio.TaskGroup() as group:
-        tasks = [group.create_task(play(*it)) for it in work]
-        for number in (signal.SIGINT, signal.SIGTERM):
-            asyncio.get_running_loop().add_signal_handler(number, stop, number)
-    return int(stopped_by)
+def _has_valid_result(store: ResultStore[Recording], scene: Scene) -> bool:
+    result = store.load(scene.name)
+    return result is not None and not judge(scene, result.recording).invalid
 
 
-def _progress(text: str) -> None:
-    print(time.strftime("%H:%M:%S"), text, file=sys.stderr, flush=True)
+async def _play_fleet(
+    args: argparse.Namespace,
+    fleet: Fleet,
+    scenes: Sequence[Scene],
+    cache: Path,
+    stores: ResponderStores,
+) -> None:
+    """Run each scenario once and store its result. A scenario that could not run gets no result."""
+    responder, monit = args.responder, str(cache / MONIT)
+    if responder == MONIT:
+        unpack = ("bash", str(UNPACK_MONIT), monit)
+        environment = ReferenceFleet(fleet, cache, args.app, [monit], further_setup=[unpack])
+    else:
+        environment = ReferenceFleet(fleet, cache, args.app)
+    version = stores.version(responder, fleet)
+    runner = Runner(environment, "lab.scorecard.player", Recording, commit=version)
+    remaining = {scene.name: scene for scene in scenes}
+
+    def arguments() -> list[str] | None:
+        return [fleet.name, responder, monit, *remaining] if remaining else None
+
+    def store_result(name: str, result: Result[Recording]) -> None:
+        stores.store(responder, fleet).save(name, result)
+        summary = _summary(responder, remaining.pop(name), result.recording)
+        runner.report(f"[{len(scenes) - len(remaining)}/{len(scenes)}] {name}: {summary}")
+
+    await runner.run_until_done(arguments, store_result)
+
+
+def _summary(responder: str, scene: Scene, recording: Recording) -> str:
+    if responder == MONIT:
+        return summarize_impact(measure(scene, recording))
+    if responder == INSPECT:
+        return summarize_inspection(judge_inspection(scene, recording))
+    return summarize(scene, judge(scene, recording))

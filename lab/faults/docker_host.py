@@ -20,7 +20,7 @@ from lab.faults.container_planning import (
     Volume,
 )
 from lab.faults.server import MAX_FILE_BYTES, NotApplicable, NotInFleet, shares_namespaces
-from lab.scorecard.responder import HarnessError
+from lab.harness.player import HarnessError
 
 COMMAND_TIMEOUT_S = 120.0
 STOP_TIMEOUT = ("-t", "3")

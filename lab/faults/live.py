@@ -17,12 +17,12 @@ from msgspec.structs import replace
 
 from lab.faults.scoring import Attempt, Monitoring
 from lab.faults.server import require_fleet
-from lab.scorecard.fleets import Fleet
+from lab.harness import shell
+from lab.harness.fleets import Fleet
+from lab.harness.player import HarnessError
 from lab.scorecard.installed_product import DATA_DIR
 from lab.scorecard.product import COMMAND_TIMEOUT_S, Product
-from lab.scorecard.responder import HarnessError
 from lab.scorecard.visitors import Visitors
-from lab.soak import shell
 
 HOME = Path("~root", "live").expanduser()
 """The product's home directory. A fleet's ``/root`` shows the files of the machine's own instances."""
@@ -65,6 +65,11 @@ class FreshInstallation(Product):
         finally:
             await self._shell(f"systemctl stop {UNITS}")
 
+    @property
+    def why_not_ready(self) -> str:
+        """The error to report if the swarm does not become ready."""
+        return f"the engine was not ready after {READY_TIMEOUT_S:.0f} s"
+
     async def show(self, key: str) -> str:
         """Return the output of ``incident show``."""
         log = f"incident-{int(key.rpartition('#')[2])}.log"
@@ -99,19 +104,6 @@ class FreshInstallation(Product):
         if objection := (await shell.run(line, HOME, COMMAND_TIMEOUT_S)).objection:
             raise HarnessError(f"`{line}`: {objection}")
 
-    async def await_ready(self) -> None:
-        """Wait until the agents can act.
-
-        Raises:
-            HarnessError: that did not happen in time.
-        """
-        deadline = time.monotonic() + READY_TIMEOUT_S
-        while not self.is_ready:
-            if time.monotonic() >= deadline:
-                raise HarnessError(f"the engine was not ready after {READY_TIMEOUT_S:.0f} s")
-            self._link.hurry()
-            await asyncio.sleep(POLL_S)
-
 
 async def monitor(
     fleet: Fleet,
@@ -132,7 +124,7 @@ async def monitor(
     async with asyncio.TaskGroup() as group:
         visiting = group.create_task(visitors.run())
         async with product.running():
-            await product.await_ready()
+            await product.await_ready(READY_TIMEOUT_S)
             await asyncio.sleep(max(WARM_UP_S, unit_started_at + MIN_UPTIME_S - time.time()))
             early = await asyncio.gather(*map(product.show, list(seen.incidents)[:MAX_REPORTS]))
             await product.resolve_incidents()

@@ -1,8 +1,8 @@
-"""The process that runs on a fleet's server: it learns the fleet, injects faults and inspects.
+"""The player of ``lab faults``: on a fleet's server, it learns the fleet, injects faults and inspects.
 
 Usage: ``python -m lab.faults.player FLEET MODE SEED COUNT [LABEL...]``. The mode is ``inspect``,
-``record`` or ``live``, and each label is a fault that was already tried. The process prints one JSON
-line for each result. In the second mode, each inspection has its recording.
+``record`` or ``live``, and each label is a fault that was already tried. In the second mode,
+each inspection has its recording.
 """
 
 import asyncio
@@ -25,11 +25,11 @@ from lab.faults.docker_host import DockerHost
 from lab.faults.live import monitor
 from lab.faults.planning import DOCKER_FLEETS, Fault, plan_faults, touched_units
 from lab.faults.scoring import Attempt, Baseline, Inspection, RepairRun, printed_repairs
-from lab.faults.server import NotApplicable, NotInFleet, Server
+from lab.faults.server import NotApplicable, Server
 from lab.faults.usage import Connection, FileUse, Usage
-from lab.scorecard.fleets import CHECKOUT, Fleet, load_fleet
-from lab.scorecard.responder import HarnessError, first_error
-from lab.scorecard.visitors import VISIT_TIMEOUT_S, Visitors
+from lab.harness.fleets import CHECKOUT, Fleet, load_fleet
+from lab.harness.player import HarnessError, player_process, report, send_result
+from lab.scorecard.visitors import VISIT_TIMEOUT_S, failed_visits
 
 MAX_ATTEMPTS_PER_FAULT = 10
 """Most files are not needed for a visit, so most attempts do not count."""
@@ -48,10 +48,6 @@ DOCKER_POLL_S = 1.0
 CONTAINER_START_S = 45.0
 """The longest wait for a container that neither exits, nor listens, nor gets a health status."""
 RECOVERY_ROUNDS = 3
-
-
-class FleetUnhealthy(Exception):
-    """Visits fail although no fault is active."""
 
 
 class _BasePlayer(ABC):
@@ -79,25 +75,15 @@ class _BasePlayer(ABC):
 
     def _require_healthy(self, when: str) -> None:
         if failed := self._failures(START_TIMEOUT_S):
-            raise FleetUnhealthy(f"Visits fail {when}: {failed}")
+            raise HarnessError(f"Visits fail {when}: {failed}")
 
     def _failures(self, wait_s: float, timeout_s: float = VISIT_TIMEOUT_S) -> dict[str, str]:
         """Make every kind of visit until all succeed or ``wait_s`` is up, and return the failures."""
-        deadline = time.monotonic() + wait_s
-        while (failed := self._visit(timeout_s)) and time.monotonic() < deadline:
-            time.sleep(POLL_S)
-        return failed
+        return failed_visits(self._fleet, timeout_s, wait_s)
 
     def _visit(self, timeout_s: float) -> dict[str, str]:
         """Make every kind of visit once, and return the failures."""
-        visitors = Visitors(self._fleet)
-        journeys = [it for it in self._fleet.visit if not it.is_placeholder]
-
-        async def visit_all() -> dict[str, str]:
-            visits = await asyncio.gather(*(visitors.visit(it, 1, timeout_s) for it in journeys))
-            return {it.journey: it.result for it in visits if it.failed}
-
-        return asyncio.run(visit_all())
+        return failed_visits(self._fleet, timeout_s)
 
 
 class Player(_BasePlayer):
@@ -117,15 +103,15 @@ class Player(_BasePlayer):
         """Inject faults until ``count`` of them have failed visits, or the attempts are used up.
 
         Raises:
-            FleetUnhealthy: the fleet did not start or did not recover.
+            HarnessError: the fleet did not start or did not recover.
         """
         self._require_healthy("after the start")
-        _emit(Baseline(healthy := inspect(records=self._records)))
+        send_result(Baseline(healthy := inspect(records=self._records)))
         self._old_repairs = printed_repairs(healthy)
         self._running, self._failed = map(self._server.services, ("running", "failed"))
         usage = self._learn()
         plan = [it for it in plan_faults(usage, seed) if it.label not in tried]
-        _write(f"learned {len(plan)} possible faults in {', '.join(self._units)}")
+        report(f"learned {len(plan)} possible faults in {', '.join(self._units)}")
         candidates = iter(plan[: count * MAX_ATTEMPTS_PER_FAULT])
         faults = self._screened(candidates, usage) if is_live else candidates
         # Screening comes first, because the product leaves a service alone after a manual restart.
@@ -133,9 +119,9 @@ class Player(_BasePlayer):
             for fault in batch:
                 with self._isolated(fault, usage):
                     attempt = self._attempt(fault, usage, is_live=is_live)
-                    _emit(attempt)
+                    send_result(attempt)
                 count -= attempt.counts
-        _emit(Baseline(inspect(records=self._records)))
+        send_result(Baseline(inspect(records=self._records)))
 
     def _screened(self, faults: Iterator[Fault], usage: Usage) -> Iterator[Fault]:
         """Yield the faults that fail a visit, because a start of the product takes much longer."""
@@ -143,10 +129,10 @@ class Player(_BasePlayer):
             with self._isolated(fault, usage), ExitStack() as undo:
                 attempt = self._inject(fault, usage, undo, RECHECK_TIMEOUT_S)
             if attempt.failed_visits:
-                _write(f"{fault.label}: selected")
+                report(f"{fault.label}: selected")
                 yield fault
             else:
-                _emit(attempt)
+                send_result(attempt)
 
     @contextmanager
     def _isolated(self, fault: Fault, usage: Usage) -> Generator[None]:
@@ -160,7 +146,7 @@ class Player(_BasePlayer):
                 server.restart(*self._units)
                 self._require_healthy(f"after undoing `{fault.label}`")
             if stopped := self._stopped():
-                raise FleetUnhealthy(f"{stopped[0]} does not run after undoing `{fault.label}`")
+                raise HarnessError(f"{stopped[0]} does not run after undoing `{fault.label}`")
             server.reset_failures(self._running | (server.services("failed") - self._failed))
 
     def _learn(self) -> Usage:
@@ -261,24 +247,23 @@ class ContainerPlayer(_BasePlayer):
         """Inject faults until ``count`` of them have failed visits, or the attempts are used up.
 
         Raises:
-            FleetUnhealthy: the fleet did not start or did not recover.
-            HarnessError: a Docker command failed.
+            HarnessError: the fleet did not start or did not recover, or a Docker command failed.
         """
         host = self._host
         self._require_healthy("after the start")
         self._await_health_checks()
-        _emit(Baseline(inspect(records=self._records)))
+        send_result(Baseline(inspect(records=self._records)))
         changes = plan_changes(list(host.services.values()), host.files(), seed)
         plan = [it for it in changes if it.fault.label not in tried]
-        _write(f"learned {len(plan)} possible faults in {', '.join(sorted(host.services))}")
+        report(f"learned {len(plan)} possible faults in {', '.join(sorted(host.services))}")
         for change in plan[: count * MAX_ATTEMPTS_PER_FAULT]:
             with host.discarding_logs():
                 with ExitStack() as undo:
-                    _emit(attempt := self._attempt(change, undo))
+                    send_result(attempt := self._attempt(change, undo))
                 self._recover(change.fault)
             if not (count := count - attempt.counts):
                 break
-        _emit(Baseline(inspect(records=self._records)))
+        send_result(Baseline(inspect(records=self._records)))
 
     def _attempt(self, change: ContainerChange, undo: ExitStack) -> Attempt:
         host, fault = self._host, change.fault
@@ -286,7 +271,7 @@ class ContainerPlayer(_BasePlayer):
         try:
             changed = host.inject(change, undo)
         except NotApplicable as error:
-            _write(f"{fault.label}: {error}")
+            report(f"{fault.label}: {error}")
             return Attempt(fault)
         deadline = time.monotonic() + CONTAINER_START_S
         while host.is_starting(changed) and time.monotonic() < deadline:
@@ -318,7 +303,7 @@ class ContainerPlayer(_BasePlayer):
         deadline = time.monotonic() + START_TIMEOUT_S
         while waiting := self._host.unhealthy():
             if time.monotonic() >= deadline:
-                raise FleetUnhealthy(f"The health check of {min(waiting)} fails without a fault")
+                raise HarnessError(f"The health check of {min(waiting)} fails without a fault")
             time.sleep(DOCKER_POLL_S)
 
     def _crashed(self) -> set[str]:
@@ -353,18 +338,9 @@ def _inspect(*options: str) -> Inspection:
     return Inspection(done.returncode, duration_s, output, done.stderr.decode(errors="replace"))
 
 
-def _emit(message: Baseline | Attempt) -> None:
-    _write(msgspec.json.encode(message).decode())
-
-
-def _write(line: str) -> None:
-    sys.stdout.write(line + "\n")
-    sys.stdout.flush()
-
-
 def main() -> None:
     """Run the faults that the command line selects."""
-    try:
+    with player_process():
         name, mode, seed, count, *tried = sys.argv[1:]
         fleet, records = load_fleet(name), mode == "record"
         if name in DOCKER_FLEETS:
@@ -373,8 +349,6 @@ def main() -> None:
         else:
             player = Player(fleet, Server(), records=records)
             player.play(int(seed), int(count), tried, is_live=mode == "live")
-    except* (NotInFleet, FleetUnhealthy, HarnessError) as errors:
-        sys.exit(str(first_error(errors)))
 
 
 if __name__ == "__main__":

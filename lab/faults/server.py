@@ -21,6 +21,7 @@ from lab.faults.usage import (
     parse_trace,
     port_of,
 )
+from lab.harness.player import HarnessError
 
 COMMAND_TIMEOUT_S = 45.0
 MAX_FILE_BYTES = 8 << 20
@@ -31,7 +32,7 @@ OWN_MOUNTS = ("/run", "/var/log", "/var/lib/postgresql", "/var/lib/mysql")
 INFRASTRUCTURE = ("systemd-", "dbus", "init.scope", "user@", "incident-commander")
 
 
-class NotInFleet(Exception):
+class NotInFleet(HarnessError):
     """The process is not on the server of a reference fleet."""
 
 

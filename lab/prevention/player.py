@@ -1,6 +1,6 @@
-"""A process that runs all slow faults and harmless trends of a fleet inside its namespaces.
+"""The player of ``lab prevention``, which runs all slow faults and harmless trends of a fleet.
 
-Usage: ``python -m lab.prevention.player FLEET control|product``. It writes ``$OUT/run.json``.
+Usage: ``python -m lab.prevention.player FLEET control|product``.
 """
 
 import asyncio
@@ -19,20 +19,24 @@ import tomlkit
 
 from engine.stream.state import TimelineEntry
 from engine.stream.wire import LaneEvent
+from lab.harness import shell
+from lab.harness.fleets import load_fleet
+from lab.harness.player import (
+    SCRIPT_TIMEOUT_S,
+    HarnessError,
+    player_process,
+    run_directory,
+    send_result,
+)
 from lab.prevention.deployment import certificates, setup_script
 from lab.prevention.scenarios import Scenario, load_trends
 from lab.prevention.scoring import REFUSED, Run
-from lab.scorecard.fleets import load_fleet
-from lab.scorecard.installed_product import ON_HOST, InstalledProduct
+from lab.scorecard.installed_product import InstalledProduct
 from lab.scorecard.observations import Observations
-from lab.scorecard.player import READY_TIMEOUT_S, SCRIPT_TIMEOUT_S
 from lab.scorecard.product import Product
 from lab.scorecard.recording import SERVED, Visit
-from lab.scorecard.responder import HarnessError, first_error
 from lab.scorecard.visitors import VISIT_TIMEOUT_S, Visitors
-from lab.soak import shell
 
-RESULT = "run.json"
 FIRST_PORT = 8701
 LIMIT_S = 300
 """The faults reach their limits after about this many requests, at one a second."""
@@ -99,7 +103,8 @@ class TrendPlayer:
             visiting = group.create_task(visitors.run())
             await self._deploy()
             async with product.running() if product else nullcontext():
-                await self._wait_until_ready()
+                if product:
+                    await product.await_ready()
                 for it in self._ports.values():
                     await self._require(it, it.start)
                 started_at = time.time()
@@ -133,14 +138,6 @@ class TrendPlayer:
         for port, it in self._ports.items():
             if (result := await self._request(port)) != SERVED:
                 raise HarnessError(f"the first request to {it.name} failed: {result}")
-
-    async def _wait_until_ready(self) -> None:
-        deadline = time.monotonic() + READY_TIMEOUT_S
-        while self._product and not self._product.is_ready:
-            self._product.require_running()
-            if time.monotonic() > deadline:
-                raise HarnessError(self._product.why_not_ready)
-            await asyncio.sleep(1)
 
     async def _send_requests(self) -> None:
         faults = {it.name for it in self._ports.values() if not it.is_harmless}
@@ -188,22 +185,15 @@ class TrendPlayer:
         """Run a script on the fleet's server, and nowhere else. Return why it failed, if it did."""
         if not script:
             return ""
-        enter = (*ON_HOST, self._fleet.install.engine) if self._fleet.install else ()
         guard = f'[ "$(hostname)" = {self._trends.hostname} ]'
-        line = shlex.join((*enter, "bash", "-ec", f"{guard}\n{script}"))
+        line = shlex.join((*self._fleet.on_server, "bash", "-ec", f"{guard}\n{script}"))
         return (await shell.run(line, self._out, SCRIPT_TIMEOUT_S)).objection
 
 
 async def _main(fleet: str, mode: str) -> None:
-    out, code = Path(os.environ["OUT"]), 0
-    try:
-        run = await TrendPlayer(fleet, out, is_control=mode == "control").play()
-        (out / RESULT).write_bytes(msgspec.json.encode(run))
-    except* HarnessError as errors:
-        sys.stderr.write(f"{first_error(errors)}\n")
-        code = 1
-    sys.stderr.flush()
-    os._exit(code)  # The engine ends with the namespaces.
+    with player_process():
+        player = TrendPlayer(fleet, run_directory(), is_control=mode == "control")
+        send_result(await player.play())
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import read_toml
-from lab.scorecard.fleets import FLEETS_DIR, Name
+from lab.harness.fleets import FLEETS_DIR, Name
 
 FILE = "trends.toml"
 Resource = Literal["memory", "descriptors", "disk", "inodes", "connections", "cache", "certificate"]

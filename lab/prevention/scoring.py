@@ -15,6 +15,7 @@ MIN_LEAD_S = 60.0
 INTERRUPTION_S = 15.0
 """A refused connection this close to an action on its service is the action's doing."""
 REFUSED = "connection"
+HEADINGS = ("outcome", "lead", "pages", "actions", "requests failed by a fix")
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,13 +56,11 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     lead_s: float | None
     """The time from the first page to the first failure."""
 
-    def __str__(self) -> str:
-        """Return the score as one line."""
-        lead = "" if self.lead_s is None else f" (lead {self.lead_s:.0f} s)"
-        return (
-            f"{self.outcome}{lead}; pages: {self.pages}, actions: {self.actions}, "
-            f"requests failed by a fix: {self.interrupted}{', DATA LOST' * self.has_lost_data}"
-        )
+    def cells(self) -> tuple[str, ...]:
+        """Return the score as the cells below ``HEADINGS``."""
+        outcome = f"{self.outcome}, DATA LOST" if self.has_lost_data else self.outcome
+        lead = "-" if self.lead_s is None else f"{self.lead_s:.0f} s"
+        return (outcome, lead, str(self.pages), str(self.actions), str(self.interrupted))
 
 
 def score(scenario: Scenario, run: Run, control: Run) -> Score:

@@ -10,17 +10,21 @@ from engine.core.codec import Malformed
 from engine.incidents.recording_export import RecordingSource
 from engine.recording.file import SUFFIX, write_recording
 from engine.recording.redaction import with_edited_texts
-from lab.scorecard.fleets import CHECKOUT, Scene
+from lab.harness.fleets import CHECKOUT, Scene
+from lab.harness.results import (
+    Result,
+    ResultStore,
+)
 from lab.scorecard.judge import judge
-from lab.scorecard.results import ResultStore, SceneResult
+from lab.scorecard.recording import Recording
 
 
 def save_recordings(
-    store: ResultStore, fleet: str, scenes: Sequence[Scene], directory: Path
+    store: ResultStore[Recording], fleet: str, scenes: Sequence[Scene], directory: Path
 ) -> Iterator[str]:
     """Write ``FLEET/SCENARIO.json.xz`` into ``directory`` for each valid result, and yield progress."""
     for scene in scenes:
-        result = store.load(fleet, scene.name)
+        result = store.load(scene.name)
         if result is None or judge(scene, result.recording).invalid:
             continue
         path = directory / fleet / f"{scene.name}{SUFFIX}"
@@ -32,7 +36,7 @@ def save_recordings(
             yield f"saved {path} ({path.stat().st_size / 1_000:.0f} kB)"
 
 
-def _save(result: SceneResult, path: Path) -> None:
+def _save(result: Result[Recording], path: Path) -> None:
     run, observed = Path(result.logs), result.recording
     recording = _source(run).recording(
         round(observed.started_at * 1_000), round(observed.ended_at * 1_000)

@@ -5,9 +5,9 @@ from fnmatch import fnmatchcase
 
 import msgspec
 
+from lab.harness.fleets import FaultScene, Scene
 from lab.replay.outcome import Outcome
 from lab.scorecard.explanations import is_explained, is_misleading
-from lab.scorecard.fleets import FaultScene, Scene
 from lab.scorecard.harm import on_healthy_services
 from lab.scorecard.judge import has_right_service
 from lab.scorecard.recording import IncidentRecord

@@ -5,7 +5,7 @@ from fnmatch import fnmatchcase
 import msgspec
 
 from engine.core.types.changes import ChangeVerdict
-from lab.scorecard.fleets import DeclaredChange, Scene, change_of, has_harmful_change
+from lab.harness.fleets import DeclaredChange, Scene, change_of, has_harmful_change
 from lab.scorecard.recording import PENDING, ChangeRecord, Recording
 
 LISTED_WITHIN_S = 30.0

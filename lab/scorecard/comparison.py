@@ -5,6 +5,7 @@ from statistics import median
 
 import msgspec
 
+from lab.harness.table import format_table
 from lab.scorecard.impact import HORIZON_S, Impact
 
 MIN_VISITS_LEAD = 3
@@ -128,9 +129,7 @@ def comparison_lines(comparison: Comparison) -> Iterator[str]:
         sides = (_cells(side, is_fault=it.is_fault) for side in (it.product, it.monit))
         name = it.scene if it.is_fault else f"{it.scene} (quiet)"
         table.append([it.fleet, name, *(c for both in zip(*sides, strict=True) for c in both)])
-    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-    for cells in table:
-        yield "  ".join(map(str.ljust, cells, widths, strict=False)).rstrip()
+    yield from format_table(table)
     yield ""
     yield (
         f"Failed visits count until {comparison.horizon_s:.0f} s after a fault's first effect. "

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Sequence
 
 from engine.diagnosis.waits import SYMPTOM_ONLY_KINDS
-from lab.scorecard.fleets import FaultScene
+from lab.harness.fleets import FaultScene
 from lab.scorecard.recording import NotificationRecord
 
 CAUSE_FIELDS = ("Why", "Suspected")

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
-from lab.scorecard.fleets import FaultScene, Scene
+from lab.harness.fleets import FaultScene, Scene
 from lab.scorecard.recording import ActionRecord, Recording, Visit
 
 COMPARED_S, RESTART_S = 30.0, 10.0

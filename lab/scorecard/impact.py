@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import msgspec
 from msgspec.structs import replace
 
-from lab.scorecard.fleets import FaultScene, QuietScene, Scene
+from lab.harness.fleets import FaultScene, QuietScene, Scene
 from lab.scorecard.harm import on_healthy_services, worsening_fixes
 from lab.scorecard.judge import (
     ACTION_HOLD_S,

@@ -5,8 +5,9 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from engine.symptoms.finding_anomalies import OVERLOADED_HOST
+from lab.harness.fleets import FaultScene, Scene
+from lab.harness.table import format_table
 from lab.scorecard.explanations import is_explained, is_misleading
-from lab.scorecard.fleets import FaultScene, Scene
 from lab.scorecard.judge import judge, symptom_at
 from lab.scorecard.recording import InspectedProblem, NotificationRecord, Recording
 
@@ -153,8 +154,7 @@ def summarize_inspection(score: InspectionScore) -> str:
 
 def inspection_lines(scores: Mapping[str, InspectionScore]) -> Iterator[str]:
     """Yield a line for each scenario, and the totals."""
-    width = max(map(len, scores), default=0)
-    yield from (f"{name:<{width}}  {summarize_inspection(it)}" for name, it in scores.items())
+    yield from format_table((name, summarize_inspection(it)) for name, it in scores.items())
     faults = [it for it in scores.values() if it.is_fault and not it.invalid]
     quiet = [it for it in scores.values() if not it.is_fault and not it.invalid]
     yield (

@@ -7,14 +7,13 @@ from pathlib import Path
 
 import msgspec
 
-from lab.scorecard.fleets import Scene
+from lab.harness import shell
+from lab.harness.fleets import ON_HOST, Scene
+from lab.harness.player import HarnessError
 from lab.scorecard.inspection_scores import is_inspection_due, new_problems
-from lab.scorecard.installed_product import ON_HOST
 from lab.scorecard.observations import Observations
 from lab.scorecard.product import COMMAND_TIMEOUT_S, MAIN
 from lab.scorecard.recording import InspectedProblem, Recording
-from lab.scorecard.responder import HarnessError
-from lab.soak import shell
 
 
 class Inspector:

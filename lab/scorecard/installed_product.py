@@ -7,7 +7,6 @@ the engine's host, and sees each host's files below ``mounts/HOST/root`` in the 
 
 import asyncio
 import shlex
-import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -18,20 +17,18 @@ from engine.cli.connect import FILE
 from engine.stream.connection import LinkEvent, ReconnectPending
 from engine.stream.state import ScreenState, TimelineEntry
 from engine.stream.wire import LaneEvent
+from lab.harness import shell
+from lab.harness.fleets import ON_HOST, Fleet, Installation
+from lab.harness.player import HarnessError, wait_until
 from lab.scorecard.bridge_receiver import listen_on_bridge, trusted_tls
 from lab.scorecard.data_copy import copy_data_dir
-from lab.scorecard.fleets import FLEETS_DIR, Installation
 from lab.scorecard.product import COMMAND_TIMEOUT_S, MAIN, Product
-from lab.scorecard.responder import HarnessError
-from lab.soak import shell
 
-ON_HOST = ("bash", str(FLEETS_DIR / "common" / "on.sh"))
 DATA_DIR = Path(".local", "state", "incident-commander", Path(FILE).stem)
 """The engine's default data directory, relative to the home directory of its host's root."""
 COPY_DIR = "data"
 RETURN_TIMEOUT_S = 180.0
 """How long the engine gets to become ready again after a scenario, which may have rebooted its host."""
-READY_POLL_S = 0.5
 
 
 class InstalledProduct(Product):
@@ -72,12 +69,8 @@ class InstalledProduct(Product):
         """
         yield
         await self._copy_data()
-        deadline = time.monotonic() + RETURN_TIMEOUT_S
-        while not self.is_ready:
-            if time.monotonic() >= deadline:
-                raise HarnessError(self.why_not_ready)
-            self._link.hurry()
-            await asyncio.sleep(READY_POLL_S)
+        if not await wait_until(lambda: self.is_ready, RETURN_TIMEOUT_S, self._link.hurry):
+            raise HarnessError(self.why_not_ready)
 
     @property
     def why_not_ready(self) -> str:
@@ -141,3 +134,10 @@ class InstalledProduct(Product):
         if identity not in self._entries:
             self._entries.add(identity)
             super()._on_entry(event, entry)
+
+
+def product_for(fleet: Fleet, directory: Path) -> Product:
+    """Return the product as ``fleet`` runs it: as systemd units, or as a child of this process."""
+    if fleet.install:
+        return InstalledProduct(directory, fleet.install, fleet.known_problems)
+    return Product(directory, fleet.known_problems)

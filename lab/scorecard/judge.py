@@ -9,9 +9,9 @@ import msgspec
 
 from engine.consensus.cluster.finding_refs import MACHINE_SUBJECT
 from engine.symptoms.finding_anomalies import OVERLOADED_HOST
+from lab.harness.fleets import FaultScene, Scene
 from lab.scorecard.change_scores import ChangeScore, judge_change
 from lab.scorecard.explanations import explained_at, is_explained, is_misleading
-from lab.scorecard.fleets import FaultScene, Scene
 from lab.scorecard.harm import on_healthy_services, worsening_fixes
 from lab.scorecard.recording import (
     IncidentRecord,

@@ -1,14 +1,11 @@
-"""A process that runs scorecard scenarios inside a test fleet's Linux namespaces.
+"""The scorecard's player, which runs scenarios inside a reference fleet.
 
-Usage: ``python -m lab.scorecard.player FLEET SCENE...``. It writes one JSON message per line to
-stdout. It exits early if the fleet does not recover from a scenario; the parent process then starts
-a fresh fleet for the remaining ones. The responder is Incident Commander, or the Monit that is
-unpacked in ``$MONIT_DIR`` if that variable is set, or ``inspect`` alone if ``$RESPONDER`` names it.
+Usage: ``python -m lab.scorecard.player FLEET RESPONDER MONIT_DIR SCENARIO...``. It exits early if
+the fleet does not recover from a scenario, and the runner then starts a fresh fleet for the rest.
 """
 
 import asyncio
 import os
-import shlex
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -17,24 +14,31 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from lab.harness import shell
+from lab.harness.fleets import FaultScene, Fleet, Scene, change_of, load_fleet
+from lab.harness.player import (
+    POLL_S,
+    HarnessError,
+    player_process,
+    report,
+    run_directory,
+    run_scenario,
+    send_result,
+    wait_until,
+)
 from lab.scorecard.change_scores import awaits_verdict
-from lab.scorecard.fleets import FaultScene, Fleet, Scene, change_of, load_fleet
 from lab.scorecard.inspector import Inspector
-from lab.scorecard.installed_product import InstalledProduct
+from lab.scorecard.installed_product import product_for
 from lab.scorecard.job_log import JobLog
 from lab.scorecard.judge import is_fixed, is_served
 from lab.scorecard.monit.daemon import Monit
-from lab.scorecard.product import Product
-from lab.scorecard.recording import Played, Progress, Recording
-from lab.scorecard.responder import INSPECT, HarnessError, Responder, first_error
+from lab.scorecard.product import READY_TIMEOUT_S
+from lab.scorecard.recording import Recording
+from lab.scorecard.responder import INSPECT, MONIT, Responder
 from lab.scorecard.visitors import Visitors
-from lab.soak import shell
 
-POLL_S = 0.5
-READY_TIMEOUT_S = 300.0
 WARM_UP_S = 30.0
 """The responder sees this much healthy traffic before the first scene."""
-SCRIPT_TIMEOUT_S = 300.0
 CHECK_EVERY_S = 4.0
 CHANGES_EVERY_S = 8.0
 STEADY_S = 30.0
@@ -50,12 +54,6 @@ CALM_AFTER_RESOLVE_S = 15.0
 
 class EarlierIncidentError(HarnessError):
     """An incident from before the scenario is still open, so the new fault might not open its own."""
-
-
-def send(message: Progress | Played) -> None:
-    """Send a message to the parent process, as a line of JSON on stdout."""
-    sys.stdout.buffer.write(msgspec.json.encode(message) + b"\n")
-    sys.stdout.buffer.flush()
 
 
 class Player:
@@ -81,12 +79,12 @@ class Player:
             visitors = group.create_task(self._traffic.run())
             # Discovery reads open connections, so every kind of visit must have happened.
             await self._recover(0.0)
-            send(Progress("connecting"))
+            report("connecting")
             async with self._responder.running():
-                send(Progress("waiting for the responder"))
+                report("waiting for the responder")
                 if not await self._wait(lambda: self._responder.is_ready, READY_TIMEOUT_S):
                     raise HarnessError(self._responder.why_not_ready)
-                send(Progress("warming up"))
+                report("warming up")
                 ready_at = time.time()
                 await asyncio.sleep(WARM_UP_S)
                 await self._recover(ready_at)
@@ -95,7 +93,7 @@ class Player:
             visitors.cancel()
 
     async def _play(self, scene: Scene) -> None:
-        send(Progress(f"running {scene.name}"))
+        report(f"running {scene.name}")
         if change_of(scene):
             await self._wait(self._is_steady, 2 * STEADY_S)
         now = time.time()
@@ -106,7 +104,7 @@ class Player:
             raise  # Without a result, the runner plays the scene again on a fresh fleet.
         except HarnessError as error:
             # A silent replay would hide that the scene stopped the engine.
-            send(Played(scene.name, replace(self._observe(recording), error=str(error))))
+            send_result(replace(self._observe(recording), error=str(error)), scene.name)
             raise
         self._counted_pages += recording.known_problem_pages
         try:
@@ -125,7 +123,7 @@ class Player:
                 late_approval_requests=sum(at > end for at in seen.approval_requests),
                 late_incidents=sum(it.opened_at > end for it in seen.incidents.values()),
             )
-            send(Played(scene.name, recording))
+            send_result(recording, scene.name)
             with (self._directory / "visits.jsonl").open("ab") as log:
                 log.write(msgspec.json.Encoder().encode_lines(self._traffic.since(now)))
 
@@ -162,7 +160,7 @@ class Player:
         return await self._read_outputs(scene, recording, deployed)
 
     async def _read_outputs(
-        self, scene: Scene, recording: Recording, deployed: shell.SoakCommandResult | None
+        self, scene: Scene, recording: Recording, deployed: shell.CommandResult | None
     ) -> Recording:
         """Complete ``recording`` with what is read only once, at the end of a scenario."""
         if isinstance(self._responder, Inspector):
@@ -249,44 +247,29 @@ class Player:
         raise HarnessError(f"{problem} after {RECOVERY_TIMEOUT_S:.0f} s without a fault")
 
     async def _wait(self, condition: Callable[[], bool], timeout_s: float) -> bool:
-        deadline = time.monotonic() + timeout_s
-        while not condition() and time.monotonic() < deadline:
-            self._responder.require_running()
-            await asyncio.sleep(POLL_S)
-        return condition()
+        return await wait_until(condition, timeout_s, self._responder.require_running)
 
-    async def _script(self, scene: Scene, verb: str) -> shell.SoakCommandResult:
-        line = shlex.join(("bash", str(self._fleet.directory / "break.sh"), scene.name, verb))
-        return await shell.run(line, self._directory, SCRIPT_TIMEOUT_S)
+    async def _script(self, scene: Scene, verb: str) -> shell.CommandResult:
+        return await run_scenario(self._fleet, scene.name, verb, self._directory)
 
     def _log(self, line: str) -> None:
         with (self._directory / "scenes.log").open("a") as log:
             log.write(f"{time.time():.1f} {line}\n")
 
 
-async def _main(name: str, scene_names: Sequence[str]) -> None:
-    fleet = load_fleet(name)
-    scenes = [scene for scene in fleet.scenes if scene.name in scene_names]
-    out, monit = Path(os.environ["OUT"]), os.environ.get("MONIT_DIR")
-    responder: Responder
-    if monit:
-        responder = Monit(fleet, out, Path(monit))
-    elif fleet.install and os.environ.get("RESPONDER") == INSPECT:
-        responder = Inspector(out, fleet.install.engine)
-    elif fleet.install:
-        responder = InstalledProduct(out, fleet.install, fleet.known_problems)
-    else:
-        responder = Product(out, fleet.known_problems)
-    code = 0
-    try:
-        await Player(fleet, out, responder).play_all(scenes)
-    except* HarnessError as errors:
-        sys.stderr.write(f"{first_error(errors)}\n")
-        code = 1
-    sys.stderr.flush()
-    # A normal exit would kill the engine alone. It ends with the namespaces, like all the rest.
-    os._exit(code)
+async def _main(name: str, responder_name: str, monit: str, *scene_names: str) -> None:
+    with player_process():
+        fleet, directory = load_fleet(name), run_directory()
+        responder: Responder
+        if responder_name == MONIT:
+            responder = Monit(fleet, directory, Path(monit))
+        elif responder_name == INSPECT and fleet.install:
+            responder = Inspector(directory, fleet.install.engine)
+        else:
+            responder = product_for(fleet, directory)
+        scenes = [scene for scene in fleet.scenes if scene.name in scene_names]
+        await Player(fleet, directory, responder).play_all(scenes)
 
 
 if __name__ == "__main__":
-    asyncio.run(_main(sys.argv[1], sys.argv[2:]))
+    asyncio.run(_main(*sys.argv[1:]))

@@ -26,15 +26,16 @@ from engine.stream.link import NotConnected, StreamSubscription
 from engine.stream.local_instances import EngineLocator
 from engine.stream.state import IncidentRow, ScreenState, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
-from lab.scorecard.fleets import CHECKOUT, Scene
+from lab.harness import shell
+from lab.harness.fleets import CHECKOUT, Scene
+from lab.harness.player import HarnessError, wait_until
 from lab.scorecard.judge import is_settled
 from lab.scorecard.observations import Observations
 from lab.scorecard.recording import Recording
-from lab.scorecard.responder import HarnessError
-from lab.soak import shell
 
 MAIN = (sys.executable, str(CHECKOUT / "main.py"))
 COMMAND_TIMEOUT_S = 300.0
+READY_TIMEOUT_S = 300.0
 APPROVAL_POLL_S = 0.5
 APPROVE_AFTER_S = 2.0
 """A quicker approval can overtake its request, which is then never sent and cannot be scored."""
@@ -117,12 +118,12 @@ class Product:
         return "http://127.0.0.1"
 
     async def _connect(self) -> None:
-        await self._run("connect.log", "connect", "--yes", "--may", "auto", "--no-start")
+        await self._run("connect.log", "connect", "--yes", "--mode", "auto", "--no-start")
 
     async def _start(self) -> None:
         with (self._directory / "engine.log").open("ab") as log:
             self._engine = await asyncio.create_subprocess_exec(
-                *(*MAIN, "engine", "--config", str(self._settings)),
+                *(*MAIN, "serve", "engine", "--config", str(self._settings)),
                 cwd=self._directory,
                 stdin=asyncio.subprocess.PIPE,
                 stdout=log,
@@ -138,6 +139,20 @@ class Product:
     def why_not_ready(self) -> str:
         """The error to report if the swarm does not become ready."""
         return "the engine did not become ready; see engine.log"
+
+    async def await_ready(self, timeout_s: float = READY_TIMEOUT_S) -> None:
+        """Wait until the swarm can act.
+
+        Raises:
+            HarnessError: that did not happen in time, or the engine has exited.
+        """
+
+        def poll() -> None:
+            self.require_running()
+            self._link.hurry()
+
+        if not await wait_until(lambda: self.is_ready, timeout_s, poll):
+            raise HarnessError(self.why_not_ready)
 
     def undoing(self) -> AbstractAsyncContextManager[None]:
         """Return an empty context, because the engine keeps running while a scenario is undone."""

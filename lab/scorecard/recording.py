@@ -197,16 +197,3 @@ class Recording(msgspec.Struct, frozen=True, kw_only=True):
     jobs: JobCounts | None = None
     """None if the fleet has no job log."""
     inspected: tuple[InspectedProblem, ...] = ()
-
-
-class Progress(msgspec.Struct, frozen=True, tag="progress"):
-    """A progress message from the process that runs the scenarios to its parent."""
-
-    text: str
-
-
-class Played(msgspec.Struct, frozen=True, tag="played"):
-    """A message to the parent process that a scenario has finished, with what was recorded."""
-
-    scene: str
-    recording: Recording

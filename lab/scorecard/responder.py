@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
-from lab.scorecard.fleets import Scene
+from lab.harness.fleets import Scene
 from lab.scorecard.observations import Observations
 from lab.scorecard.recording import Recording
 
@@ -12,17 +12,6 @@ PRODUCT = "incident-commander"
 MONIT = "monit"
 INSPECT = "inspect"
 RESPONDERS = (PRODUCT, MONIT, INSPECT)
-
-
-class HarnessError(Exception):
-    """The test fleet or the responder is in a state in which no scenario can run."""
-
-
-def first_error(error: BaseException) -> BaseException:
-    """Return the first exception in nested exception groups."""
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
-    return error
 
 
 class Responder(Protocol):

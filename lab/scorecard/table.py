@@ -6,8 +6,9 @@ from typing import Literal
 
 import msgspec
 
+from lab.harness.fleets import FaultScene, Scene
+from lab.harness.table import format_table
 from lab.scorecard import change_table
-from lab.scorecard.fleets import FaultScene, Scene
 from lab.scorecard.judge import Score
 from lab.scorecard.response_times import response_time_lines
 
@@ -73,22 +74,22 @@ def summarize(scene: Scene, score: Score) -> str:
 
 def table_lines(rows: Sequence[Row]) -> Iterator[str]:
     """Yield the scorecard as lines of text: the tables, their totals and the overall verdict."""
-    yield from _aligned([HEADINGS, *map(_cells, rows)])
+    yield from format_table([HEADINGS, *map(_cells, rows)])
     yield ""
     scored = [(row, score) for row in rows if (score := _valid_score(row))]
     if faults := [
         (row.fleet, row.scene, *_on_call_cells(it)) for row, it in scored if row.is_fault
     ]:
-        yield from (*_aligned([ON_CALL_HEADINGS, *faults]), "")
+        yield from (*format_table([ON_CALL_HEADINGS, *faults]), "")
     if jobs := [(row.fleet, row.scene, *_job_cells(it)) for row, it in scored if it.jobs]:
-        yield from (*_aligned([JOB_HEADINGS, *jobs]), "")
+        yield from (*format_table([JOB_HEADINGS, *jobs]), "")
     for fleet in dict.fromkeys(row.fleet for row in rows):
         yield from _totals(fleet, [row for row in rows if row.fleet == fleet])
     yield from response_time_lines([it for row, it in scored if row.is_fault])
     yield from _notes(scored)
     if changes := [(row, it.change) for row, it in scored if it.change]:
         cells = ((row.fleet, row.scene, *change_table.change_cells(it)) for row, it in changes)
-        yield from ("", *_aligned([change_table.HEADINGS, *cells]), "")
+        yield from ("", *format_table([change_table.HEADINGS, *cells]), "")
         yield from change_table.change_totals([it for _, it in changes])
     for row in rows:
         if row.score and row.score.invalid:
@@ -108,12 +109,6 @@ def _notes(scored: Sequence[tuple[Row, Score]]) -> Iterator[str]:
     for row, it in scored:
         if it.leaked_in and not it.change:
             yield f"{row.fleet}/{row.scene} leaked a secret in {', '.join(it.leaked_in)}"
-
-
-def _aligned(table: Sequence[Sequence[str]]) -> Iterator[str]:
-    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-    for cells in table:
-        yield "  ".join(map(str.ljust, cells, widths, strict=False)).rstrip()
 
 
 def _valid_score(row: Row) -> Score | None:

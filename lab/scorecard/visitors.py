@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import aiohttp
 
 from engine.core.net.tls_client import verifying_context
-from lab.scorecard.fleets import Fleet, Journey
+from lab.harness.fleets import Fleet, Journey
 from lab.scorecard.judge import SERVED_FOR_S
 from lab.scorecard.recording import SERVED, Visit
 
@@ -24,6 +24,7 @@ MAX_VISITS = 20_000
 """Only the newest are kept; a scene has a few hundred."""
 MAX_PAGE_BYTES = 1 << 20
 MAX_NUMBER = 50
+RETRY_S = 0.25
 ROUND_S = SERVED_FOR_S + 1
 """The time from the first to the last visit of an extra round."""
 
@@ -106,6 +107,24 @@ class Visitors:
         except aiohttp.ClientError, OSError:
             result = "connection"
         return Visit(round(started_at, 3), journey.name, result, round(time.time() - started_at, 3))
+
+
+def failed_visits(fleet: Fleet, timeout_s: float, wait_s: float = 0.0) -> dict[str, str]:
+    """Make every kind of visit once, and return the result of each that failed, by its name.
+
+    Repeat that for up to ``wait_s`` until all succeed. Call this outside an event loop.
+    """
+    journeys = [journey for journey in fleet.visit if not journey.is_placeholder]
+
+    async def visit_all() -> dict[str, str]:
+        visitors = Visitors(fleet)
+        visits = await asyncio.gather(*(visitors.visit(it, 1, timeout_s) for it in journeys))
+        return {visit.journey: visit.result for visit in visits if visit.failed}
+
+    deadline = time.monotonic() + wait_s
+    while (failed := asyncio.run(visit_all())) and time.monotonic() < deadline:
+        time.sleep(RETRY_S)
+    return failed
 
 
 async def _browse(browser: aiohttp.ClientSession, url: str, journey: Journey) -> bool:

@@ -17,7 +17,7 @@ from engine.integrations.supervisord.binding import Supervisord
 from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import describe_action, on_this_machine
 from engine.server.agent.agent_replacement import MAIN
-from lab.soak import shell
+from lab.harness import shell
 from lab.soak.observed_instance import ObservedInstance
 from lab.soak.scenarios import BuiltinScenarioKind, BuiltinSoakScenario
 
@@ -69,18 +69,20 @@ class BuiltinScenarioRunner:
         return (await shell.run(line, self._folder, RESTART_TIMEOUT_S)).objection
 
     async def _work_on(self, service: str) -> str:
-        why = await self._main("pause", service, "--for", "10m", "--why", "soak test")
+        why = await self._main(
+            "maintenance", "start", service, "--for", "10m", "--reason", "soak test"
+        )
         if why:
             return why
         try:
             return await self._restart(service) or await self._restart(service)
         finally:
-            await self._main("resume", service)
+            await self._main("maintenance", "end", service)
 
     async def _main(self, *words: str) -> str:
         """Run a ``main.py`` command on the instance. Return an error message or an empty string."""
         line = shlex.join(
-            [sys.executable, str(MAIN), *words, "--run-dir", str(self._watched.paths.root)]
+            [sys.executable, str(MAIN), *words, "--data-dir", str(self._watched.paths.root)]
         )
         return (await shell.run(line, self._folder, COMMAND_TIMEOUT_S)).objection
 

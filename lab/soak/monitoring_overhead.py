@@ -16,7 +16,7 @@ from engine.host.procfs import read_process_stat, ticks_per_second
 from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.sources import read_service_state
-from lab.soak import shell
+from lab.harness import shell
 from lab.soak.observed_instance import pids_of
 
 INTERVAL_S = 30.0

@@ -20,7 +20,7 @@ from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.stream.local_instances import live_instances
 from engine.stream.state import Health
 from lab.bench.idle_cost import cpu_seconds
-from lab.soak import shell
+from lab.harness import shell
 from lab.soak.incident_history import IncidentTracker, TrackedIncident
 from lab.soak.table import MonitoringCost
 

@@ -6,7 +6,7 @@ import msgspec
 import platformdirs
 
 from engine.core.codec import digest_of
-from engine.core.io.files import replace_file
+from lab.harness.results import Result, ResultStore
 from lab.soak.scenarios import SoakScenario
 from lab.soak.scoring import SoakVerdict
 from lab.soak.table import MonitoringCost
@@ -44,11 +44,9 @@ class SoakProgressFile:
 
     def __init__(self, path: Path) -> None:
         """Load the progress from ``path``. Start from scratch if the file is missing or invalid."""
-        self._path = path
-        try:
-            self.sofar = msgspec.json.decode(path.read_bytes(), type=SoakProgress)
-        except OSError, msgspec.DecodeError:
-            self.sofar = SoakProgress()
+        self._store, self._name = ResultStore(path.parent, SoakProgress), path.stem
+        stored = self._store.load(self._name)
+        self.sofar = stored.recording if stored else SoakProgress()
 
     def known(self, scene: SoakScenario) -> SoakScenarioResult | None:
         """Return a scenario's saved result, or None if the scenario has not run in its current form."""
@@ -69,5 +67,5 @@ class SoakProgressFile:
 
     def _write(self, sofar: SoakProgress) -> None:
         self.sofar = sofar
-        self._path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        replace_file(self._path, msgspec.json.encode(sofar))
+        self._store.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        self._store.save(self._name, Result(commit="", logs="", recording=sofar))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.config.loader import EngineSettings
-from lab.soak import shell
+from lab.harness import shell
 from lab.soak.builtin_runner import BuiltinScenarioRunner
 from lab.soak.observed_instance import MonitoringCostMeter, ObservedInstance, now_ms
 from lab.soak.progress import SoakProgressFile, SoakScenarioResult

@@ -7,10 +7,10 @@ import msgspec
 
 from engine.incidents.postmortem.wording import format_elapsed, join_with_and
 from engine.platforms.discovered import pluralize
+from lab.harness.table import format_table
 from lab.soak.scoring import SoakOutcome, SoakVerdict
 
 HEAD = ("", "scenario", "noticed", "blamed", "actions", "outcome")
-GAP = "  "
 NOTHING = "–"
 _GLYPHS = {True: "✓", False: "✖", None: "○"}
 _OUTCOME_LABELS = {
@@ -47,12 +47,9 @@ class MonitoringCost(msgspec.Struct, frozen=True):
         )
 
 
-def table_lines(results: Sequence[SoakVerdict]) -> Iterator[str]:
-    """Yield a header line and one line per scenario."""
-    rows = [HEAD, *map(_row, results)]
-    widths = [max(len(row[at]) for row in rows) for at in range(len(HEAD))]
-    for row in rows:
-        yield GAP.join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
+def table_lines(results: Sequence[SoakVerdict]) -> list[str]:
+    """Return a header line and one line per scenario."""
+    return format_table([HEAD, *map(_row, results)])
 
 
 def _row(it: SoakVerdict) -> tuple[str, ...]:

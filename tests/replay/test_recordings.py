@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.recording.file import read_recording
+from lab.harness.fleets import FaultScene
 from lab.replay.outcome import Outcome
 from lab.replay.player import replay
 from lab.replay.scoring import ReplayScore, regressions, score_replay
@@ -17,7 +18,6 @@ from lab.replay.suite import (
     replay_file,
     scenario_name,
 )
-from lab.scorecard.fleets import FaultScene
 from lab.scorecard.recording import IncidentRecord
 from tests.replay.screens import ScreenChecker
 

@@ -44,7 +44,7 @@ TIMEOUT_S = 180.0
 FLEET = """
 name = "tiny"
 
-[objective]
+[slo]
 subject = "orders"
 availability_permille = 990
 latency_ms = 1000
@@ -110,8 +110,8 @@ async def _measure(root: Path) -> float:
         paths = DataPaths(root / "run")
         log = (root / "engine.log").open("wb")
         engine = await asyncio.create_subprocess_exec(
-            *(sys.executable, "main.py", "engine", "--config", str(config)),
-            *("--run-dir", str(paths.root)),
+            *(sys.executable, "main.py", "serve", "engine", "--config", str(config)),
+            *("--data-dir", str(paths.root)),
             cwd=REPOSITORY,
             env={**os.environ, **aws.environment()},
             stdin=asyncio.subprocess.PIPE,

@@ -8,6 +8,7 @@ import msgspec
 
 from lab.evaluation.ablation.parts import AblationKind, AblationPart
 from lab.evaluation.ablation.trials import BaselineScores, ScoreChange
+from lab.harness.table import format_table
 
 MAX_LINE_BYTES = 64 << 20
 """Size limit of a line, enough for a baseline of a few thousand cases with their called functions."""
@@ -58,13 +59,13 @@ def read_saved_results(path: Path, of: str) -> Iterator[AblationResult | Ablatio
 
 def table(found: Iterable[AblationResult]) -> str:
     """Return a Markdown table of the cases that get worse or better without each function."""
-    lines = ["| without | lines | worse | better |", "| --- | --- | --- | --- |"]
-    lines += [
-        f"| `{it.part.name}` | {it.part.lines} | {_worse(it)} | {_better(it)} |"
+    rows = [("without", "lines", "worse", "better")]
+    rows += [
+        (f"`{it.part.name}`", str(it.part.lines), _worse(it), _better(it))
         for it in found
         if it.changes and it.part.kind is AblationKind.RULE
     ]
-    return "\n".join(lines)
+    return "\n".join(format_table(rows, markdown=True))
 
 
 def describe_unneeded_parts(found: Iterable[AblationResult]) -> str:

@@ -12,12 +12,12 @@ import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
-from lab.scorecard.fleets import Fleet, Scene
+from lab.harness.fleets import Fleet, Scene
+from lab.harness.player import HarnessError
 from lab.scorecard.impact import is_monit_settled
 from lab.scorecard.monit.reports import parse_report
 from lab.scorecard.observations import Observations
 from lab.scorecard.recording import ActionRecord, AlertRecord, Recording
-from lab.scorecard.responder import HarnessError
 
 CYCLE_S = 5
 """Monit's poll interval on every fleet. Debian's default is 120 s."""

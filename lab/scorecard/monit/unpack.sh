@@ -1,8 +1,8 @@
 #!/bin/bash
-# unpack.sh: unpack Debian's Monit package into $MONIT_DIR, unless it is there. Nothing is installed.
+# unpack.sh DIR: unpack Debian's Monit package into DIR, unless it is there. Nothing is installed.
 set -eu
-mkdir -p "$MONIT_DIR"
-cd "$MONIT_DIR"
+mkdir -p "$1"
+cd "$1"
 exec 9>lock
 flock 9
 if [ ! -d root ]; then

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from engine.core.types.changes import ChangeKind
 from engine.stream.state import TimelineEntry
+from lab.harness.fleets import DeclaredChange, fleet_names, load_fleet, selectors_of
 from lab.scorecard.change_scores import awaits_verdict
-from lab.scorecard.fleets import DeclaredChange, fleet_names, load_fleet, selectors_of
 from lab.scorecard.judge import is_settled, judge
 from lab.scorecard.observations import Observations
 from lab.scorecard.product import Product

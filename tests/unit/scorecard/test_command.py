@@ -1,4 +1,4 @@
-"""Tests of ``main.py scorecard`` on stored results, and of the fleet declarations."""
+"""Tests of ``lab scorecard`` on stored results, and of the fleet declarations."""
 
 import json
 import re
@@ -7,8 +7,9 @@ import pytest
 
 import main
 from engine.core.codec import Malformed
-from lab.scorecard.fleets import FaultScene, fleet_names, load_fleet
-from lab.scorecard.results import ResultStore, SceneResult
+from lab.harness.fleets import FaultScene, fleet_names, load_fleet
+from lab.harness.results import Result, ResultStore
+from lab.scorecard.recording import Recording
 from tests.unit.scorecard.test_judge import recording, reported
 
 
@@ -16,9 +17,9 @@ from tests.unit.scorecard.test_judge import recording, reported
 def scorecard(tmp_path, capsys):
     def run(results, *arguments):
         for scene, played in results.items():
-            ResultStore(tmp_path).save("vps", scene, SceneResult("abc", "logs", played))
+            ResultStore(tmp_path / "vps", Recording).save(scene, Result("abc", "logs", played))
         where = ["--results", str(tmp_path), "--cache", str(tmp_path / "cache")]
-        code = main.main(["scorecard", "vps", *where, *arguments])
+        code = main.main(["lab", "scorecard", "vps", *where, *arguments])
         return code, capsys.readouterr()
 
     return run
@@ -41,21 +42,13 @@ def test_the_exit_code_shows_whether_the_gate_passes(scorecard, password, code, 
 
 
 def test_a_resumed_run_does_not_start_a_fleet_for_stored_scenarios(scorecard, tmp_path):
-    code, output = scorecard({"reload": recording((30, "ok"))}, "--scene", "reload")
+    code, output = scorecard({"reload": recording((30, "ok"))}, "--scenario", "reload")
     assert code == 0
     assert "abc" in output.out
     assert not (tmp_path / "cache").exists()
 
 
-def test_a_damaged_result_counts_as_not_played(tmp_path):
-    (tmp_path / "vps").mkdir()
-    (tmp_path / "vps" / "reload.json").write_text("{")
-    assert ResultStore(tmp_path).load("vps", "reload") is None
-
-
-@pytest.mark.parametrize(
-    "arguments", [("--scenario", "nope"), ("--scene", "nope"), ("--app", "nope"), ("--jobs", "0")]
-)
+@pytest.mark.parametrize("arguments", [("--scenario", "nope"), ("--app", "nope"), ("--jobs", "0")])
 def test_a_wrong_argument_is_named(scorecard, arguments):
     code, output = scorecard({}, "--report", *arguments)
     assert code == 2
@@ -87,10 +80,14 @@ def test_the_kubernetes_fleet_is_skipped_without_a_cluster(
     tmp_path, capsys, monkeypatch, cluster, code
 ):
     monkeypatch.setenv("TEST_CLUSTER", cluster)
-    ResultStore(tmp_path).save("vps", "logrotate", SceneResult("abc", "", recording((30, "ok"))))
+    ResultStore(tmp_path / "vps", Recording).save(
+        "logrotate", Result("abc", "", recording((30, "ok")))
+    )
     where = ("--results", str(tmp_path), "--cache", str(tmp_path))
     assert (
-        main.main(["scorecard", *where, "--report", "--scenario", "logrotate", "argo-release"])
+        main.main(
+            ["lab", "scorecard", *where, "--report", "--scenario", "logrotate", "argo-release"]
+        )
         == code
     )
     assert ("kubernetes: skipped, because TEST_CLUSTER" in capsys.readouterr().err) == (not cluster)
@@ -98,6 +95,6 @@ def test_the_kubernetes_fleet_is_skipped_without_a_cluster(
 
 def test_a_named_fleet_that_cannot_run_is_an_error(tmp_path, capsys, monkeypatch):
     monkeypatch.delenv("TEST_CLUSTER", raising=False)
-    assert main.main(["scorecard", "kubernetes", "--cache", str(tmp_path)]) == 2
+    assert main.main(["lab", "scorecard", "kubernetes", "--cache", str(tmp_path)]) == 2
     assert "TEST_CLUSTER is not set" in capsys.readouterr().err
-    assert main.main(["scorecard", "kubernetes", "--list"]) == 0
+    assert main.main(["lab", "scorecard", "kubernetes", "--list"]) == 0

@@ -7,13 +7,14 @@ import pytest
 from msgspec.structs import replace
 
 import main
+from lab.cli.scorecard import ResponderStores
+from lab.harness.fleets import FLEETS_DIR, fleet_names, load_fleet
+from lab.harness.results import Result, ResultStore, fleet_version
 from lab.scorecard.comparison import Pair, compare, comparison_lines
-from lab.scorecard.fleets import FLEETS_DIR, fleet_names, load_fleet
 from lab.scorecard.impact import Impact, is_monit_settled, measure
 from lab.scorecard.monit.reports import parse_report
-from lab.scorecard.recording import ActionRecord, AlertRecord
+from lab.scorecard.recording import ActionRecord, AlertRecord, Recording
 from lab.scorecard.responder import MONIT, PRODUCT
-from lab.scorecard.results import ResponderStores, ResultStore, SceneResult, fleet_version
 from tests.unit.scorecard.test_judge import FAULT, QUIET, SILENT, recording, reported
 
 RESTART = ActionRecord(20, "postgres")
@@ -124,13 +125,15 @@ def test_the_report_has_the_comparison_once_both_responders_have_results(tmp_pat
         code = main.main(["lab", "scorecard", "vps", "--report", *where, *flags])
         return code, capsys.readouterr().out
 
-    result = SceneResult("abc", "logs", reported((5, "ok"), (70, "500")))
-    ResultStore(tmp_path).save("vps", "password", result)
+    result = Result("abc", "logs", reported((5, "ok"), (70, "500")))
+    ResultStore(tmp_path / "vps", Recording).save("password", result)
     stored = tmp_path / "vps" / "password.json"
-    stored.write_text(stored.read_text().replace('"alerts":[],', ""))  # As older results are.
+    older = json.loads(stored.read_text())
+    del older["recording"]["alerts"]
+    stored.write_text(json.dumps(older))
     assert "comparison" not in json.loads(report("--json", "-")[1])
     assert report("--responder", "monit")[0] == 3
-    ResultStore(tmp_path / "monit").save("vps", "password", result)
+    ResultStore(tmp_path / "monit" / "vps", Recording).save("password", result)
     assert json.loads(report("--json", "-")[1])["comparison"]["failed_visits_ratio"] == 1
     assert "Incident Commander / Monit: 1.00" in report()[1]
     assert report("--responder", "monit")[0] == 0
@@ -138,12 +141,12 @@ def test_the_report_has_the_comparison_once_both_responders_have_results(tmp_pat
 
 def test_results_of_monit_depend_on_the_files_of_the_fleet_and_not_on_the_commit(tmp_path):
     fleet = load_fleet("vps")
-    stores = ResponderStores(tmp_path, None, [fleet])
+    stores = ResponderStores(tmp_path, None, [fleet], "")
     assert stores.version(PRODUCT, fleet) not in str(stores.store(MONIT, fleet).directory)
     copy = shutil.copytree(FLEETS_DIR, tmp_path / "fleets")
     (copy / "vps" / "README.md").write_text("edited")
     (copy / "compose" / "monitrc").write_text("edited")
-    assert fleet_version(copy / "vps") == stores.store(MONIT, fleet).directory.name
+    assert fleet_version(copy / "vps") == stores.store(MONIT, fleet).directory.parent.name
     (copy / "vps" / "monitrc").write_text("edited")
     assert fleet_version(copy / "vps") != stores.version(MONIT, fleet)
 

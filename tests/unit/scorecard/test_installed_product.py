@@ -11,11 +11,11 @@ from engine.core.paths import DataPaths
 from engine.stream.connection import EventsReceived
 from engine.stream.state import TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
+from lab.harness.fleets import Installation
+from lab.harness.player import HarnessError
 from lab.scorecard import installed_product
 from lab.scorecard.data_copy import copy_data_dir
-from lab.scorecard.fleets import Installation
 from lab.scorecard.installed_product import DATA_DIR, InstalledProduct
-from lab.scorecard.responder import HarnessError
 
 HOSTS = Installation("lb", ("app1", "db"), "10.77.0.10:8700")
 ON_HOST = """

@@ -7,14 +7,14 @@ import pytest
 from msgspec.structs import replace
 
 import main
+from lab.harness.fleets import Fleet
+from lab.harness.results import Result, ResultStore
 from lab.scorecard import job_log
-from lab.scorecard.fleets import Fleet
 from lab.scorecard.inspection_scores import is_inspection_due, judge_inspection, new_problems
 from lab.scorecard.job_log import JobLog
 from lab.scorecard.judge import is_settled, judge
 from lab.scorecard.observations import Observations
-from lab.scorecard.recording import ActionRecord, InspectedProblem, JobCounts
-from lab.scorecard.results import ResultStore, SceneResult
+from lab.scorecard.recording import ActionRecord, InspectedProblem, JobCounts, Recording
 from lab.scorecard.table import summarize
 from tests.unit.scorecard.test_judge import FAULT, INCIDENT, QUIET, recording, reported
 
@@ -138,7 +138,9 @@ def test_only_a_new_problem_explains_a_fault(severity, is_old, explained):
 @pytest.mark.parametrize(("is_critical", "code"), [(False, 0), (True, 1)])
 def test_inspections_have_their_own_results_and_gate(tmp_path, is_critical, code):
     played = recording((30, "ok"), inspected=(InspectedProblem("Backlog", is_critical),))
-    ResultStore(tmp_path / "inspect").save("jobs", "burst", SceneResult("abc", "logs", played))
+    ResultStore(tmp_path / "inspect" / "jobs", Recording).save(
+        "burst", Result("abc", "logs", played)
+    )
     command = ["scorecard", "jobs", "--report", "--scenario", "burst", "--results", str(tmp_path)]
     assert main.main([*command, "--responder", "inspect"]) == code
     assert main.main(command) == 3

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from lab.scorecard.fleets import FaultScene, QuietScene
+from lab.harness.fleets import FaultScene, QuietScene
 from lab.scorecard.judge import has_outage, is_served, is_settled, judge
 from lab.scorecard.recording import (
     ActionRecord,

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.stream.state import TimelineEntry
-from lab.scorecard.fleets import FaultScene, fleet_names, load_fleet
+from lab.harness.fleets import FaultScene, fleet_names, load_fleet
 from lab.scorecard.judge import judge
 from lab.scorecard.observations import Observations
 from lab.scorecard.recording import ActionRecord, IncidentRecord

@@ -11,14 +11,15 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from engine.stream.state import TimelineEntry
-from lab.scorecard import fleets, player, visitors
+from lab.harness import fleets
+from lab.harness.fleets import FaultScene, Fleet, Journey, QuietScene, fleet_names, load_fleet
 from lab.scorecard import judge as rules
+from lab.scorecard import player, visitors
 from lab.scorecard.explanations import is_misleading
-from lab.scorecard.fleets import FaultScene, Fleet, Journey, QuietScene, fleet_names, load_fleet
 from lab.scorecard.judge import is_settled, judge
 from lab.scorecard.observations import Observations
 from lab.scorecard.product import Product
-from lab.scorecard.recording import ActionRecord, NotificationRecord, Played
+from lab.scorecard.recording import ActionRecord, NotificationRecord
 from lab.scorecard.table import Row, table_lines
 from tests.unit.scorecard.test_judge import FAULT, QUIET, recording, reported
 
@@ -136,9 +137,9 @@ async def test_a_sparse_fleet_shows_a_fault_and_its_fix_without_regular_visits(
     (tmp_path / "break.sh").write_text(
         'case "$*" in "wiki on") touch broken ;; "wiki check") test -e broken ;; esac'
     )
-    messages = []
+    recordings = []
     monkeypatch.setattr(fleets, "FLEETS_DIR", tmp_path.parent)
-    monkeypatch.setattr(player, "send", messages.append)
+    monkeypatch.setattr(player, "send_result", lambda recording, _: recordings.append(recording))
     for name in ("POLL_S", "WARM_UP_S", "CHECK_EVERY_S"):
         monkeypatch.setattr(player, name, 0.01)
     monkeypatch.setattr(rules, "SERVED_FOR_S", 0.02)
@@ -153,7 +154,7 @@ async def test_a_sparse_fleet_shows_a_fault_and_its_fix_without_regular_visits(
             await player.Player(fleet, tmp_path, Repairer(tmp_path)).play_all(fleet.scenes)
     finally:
         await site.cleanup()
-    quiet, fault = (it.recording for it in messages if isinstance(it, Played))
+    quiet, fault = recordings
     assert (fault.visits[0].journey, fault.visits[0].result) == ("wiki", "500")
     assert judge(WIKI, fault).fixed
     assert (quiet.known_problem_pages, fault.known_problem_pages) == (1, 2)

@@ -6,8 +6,8 @@ from contextlib import suppress
 import pytest
 from aiohttp import web
 
+from lab.harness.fleets import Fleet, Journey
 from lab.scorecard import visitors
-from lab.scorecard.fleets import Fleet, Journey
 from lab.scorecard.visitors import Visitors
 from tests import tls_sites
 

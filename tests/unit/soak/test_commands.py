@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from engine.core.process.fork_server import CODE_ROOT
-from lab.soak import shell
+from lab.harness import shell
 from lab.soak.progress import SoakProgressFile, SoakScenarioResult
 from lab.soak.scenarios import CustomSoakScenario
 from lab.soak.scoring import SoakOutcome, SoakVerdict
@@ -44,9 +44,9 @@ async def test_a_command_that_times_out_is_killed_with_all_its_children(
 async def test_a_fault_is_removed_when_the_soak_test_process_is_killed(tmp_path: Path) -> None:
     playing = """
 import asyncio, pathlib, sys
-from lab.soak import shell
+from lab.harness import shell
 async def play():
-    async with shell.guarding("touch undone", pathlib.Path(sys.argv[1])):
+    async with shell.run_if_killed("touch undone", pathlib.Path(sys.argv[1])):
         print("begun", flush=True)
         await asyncio.sleep(60)
 asyncio.run(play())

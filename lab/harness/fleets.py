@@ -1,4 +1,4 @@
-"""The scorecard's test deployments and their scenarios, from ``lab/fleets/NAME/fleet.toml``."""
+"""The reference fleets and their scenarios, from ``lab/fleets/NAME/fleet.toml``."""
 
 import re
 from collections.abc import Iterable
@@ -14,6 +14,8 @@ from engine.core.types.changes import ChangeKind
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 FLEETS_DIR = CHECKOUT / "lab" / "fleets"
+ON_HOST = ("bash", str(FLEETS_DIR / "common" / "on.sh"))
+"""The command that runs another on a host of a fleet. The host's name comes next."""
 SPARSE_ROUND_S = 30.0
 """Traffic is sparse if one cycle of all kinds of visit takes longer than this."""
 
@@ -250,6 +252,15 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def directory(self) -> Path:
         """The directory of the fleet's scripts."""
         return FLEETS_DIR / self.name
+
+    @property
+    def on_server(self) -> tuple[str, ...]:
+        """The prefix that makes a player's command run on the engine's host."""
+        return (*ON_HOST, self.install.engine) if self.install else ()
+
+    def label(self, app: str) -> str:
+        """Return the name under which the fleet's results with ``app`` are stored and shown."""
+        return f"{self.name}-{app}" if app in self.apps[1:] else self.name
 
 
 def fleet_names() -> list[str]:

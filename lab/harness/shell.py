@@ -1,4 +1,4 @@
-"""Execution of the user's shell commands in their own session, so Ctrl-C cannot abort an undo."""
+"""Execution of shell commands in their own session, so Ctrl-C cannot abort an undo."""
 
 import asyncio
 import os
@@ -13,7 +13,7 @@ MAX_OUTPUT_CHARS = 200
 """Maximum number of characters shown of a command's last output line."""
 
 
-class SoakCommandResult(NamedTuple):
+class CommandResult(NamedTuple):
     """The result of a shell command."""
 
     code: int | None
@@ -49,7 +49,7 @@ async def run_if_killed(line: str, folder: Path) -> AsyncGenerator[None]:
         await guard.communicate()
 
 
-async def run(line: str, folder: Path, within_s: float) -> SoakCommandResult:
+async def run(line: str, folder: Path, within_s: float) -> CommandResult:
     """Run a shell command in the given directory. Its background processes keep running.
 
     On timeout or cancellation, the command's whole process group is killed.
@@ -78,4 +78,4 @@ async def run(line: str, folder: Path, within_s: float) -> SoakCommandResult:
         output.seek(0)
         lines = output.read().decode(errors="replace").strip().splitlines()
     last = "".join(it if it.isprintable() else " " for it in lines[-1]) if lines else ""
-    return SoakCommandResult(code, last[:MAX_OUTPUT_CHARS])
+    return CommandResult(code, last[:MAX_OUTPUT_CHARS])

@@ -1,0 +1,1 @@
+"""Tests of the fleet runner and the result format."""
