@@ -158,7 +158,7 @@ def _print(
     names_variant: bool,
 ) -> None:
     more = "more" if measure.sign > 0 else "less"
-    table = [
+    table: list[Sequence[str]] = [
         (
             *(f"{measure.name} ({more} is better)", "n", "own", "best baseline"),
             *("better by [95 %]", "baseline chosen elsewhere", "constant list", "chance"),
@@ -189,7 +189,7 @@ def _print_calibration(
     if not rows:
         return
     sure = f"{HIGH_CONFIDENCE:.1f}".lstrip("0")
-    table = [
+    table: list[Sequence[str]] = [
         (
             *(f"{name}: top diagnosis", "answers", "right"),
             *(f"confidence {sure} or more", "right of these"),

@@ -56,7 +56,7 @@ def run(arguments: argparse.Namespace) -> int:
 def _print_scores(fleet: str, product: Run, control: Run) -> list[Score]:
     scenarios = load_trends(fleet).scenario
     scores = [score(scenario, product, control) for scenario in scenarios]
-    rows = [("fleet", "scenario", "resource", *HEADINGS)]
+    rows: list[tuple[str, ...]] = [("fleet", "scenario", "resource", *HEADINGS)]
     for scenario, scored in zip(scenarios, scores, strict=True):
         rows.append((fleet, scenario.name, scenario.resource, *scored.cells()))
     print(*format_table(rows), f"{fleet}: {side_effects(scenarios, product)}", "", sep="\n")

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from engine.analysis.burn_rate import BurnRate
 from engine.analysis.detection.detector import METRIC_THRESHOLD_NATS as METRIC_THRESHOLD_NATS
 from engine.analysis.detection.detector import AnomalyDetector, DetectedAnomaly
 from engine.analysis.detection.incidents import IncidentGrouper
@@ -10,13 +11,13 @@ from engine.analysis.diagnosis.evidence import EvidenceKind
 from engine.analysis.diagnosis.finding import find_root_cause
 from engine.analysis.diagnosis.onset import onset_s
 from engine.analysis.diagnosis.ranking import EVIDENCE_WEIGHTS
+from engine.consensus.cluster.fleet_manifest import Objective
 from engine.core.stats.anomaly_score import AnomalyScorer, PeakScoreFilter
 from engine.core.stats.time_to_limit import TimeToLimitForecaster
 from engine.telemetry.history import History
 from engine.telemetry.recording import RecordedItem, TelemetryRecording
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.records_to_observations import is_link_metric
-from lab.evaluation.error_budgets import BURNING, ErrorBudgetTracker
 from lab.evaluation.fleet import FleetDetector
 from lab.evaluation.method_types import (
     DiagnosisAnswer,
@@ -29,6 +30,45 @@ from lab.evaluation.method_types import (
 SINGLE_SERIES_THRESHOLD = 5.0
 """Alarm threshold for a single series: the combined anomaly score, as -log10 of a probability."""
 CHECK_EVERY_S = 5.0
+BURNING = "error budget"
+MAX_ENTRY_SERVICES = 200
+"""Maximum number of entry services that are tracked. Each error budget uses about 70 kB."""
+
+
+class ErrorBudgetTracker:
+    """The error budgets of all services that receive external requests.
+
+    A request is a root span and belongs to the service that received it. It is good if it did not
+    fail and met the SLO's latency. Recordings contain no SLO, so the replay must be given one.
+    """
+
+    def __init__(self, objective: Objective) -> None:
+        self._objective = objective
+        self._budgets: dict[str, BurnRate] = {}
+        self.dropped = 0
+        """Number of requests ignored because ``MAX_ENTRY_SERVICES`` services were already tracked."""
+
+    def add(self, span: TraceSpan) -> None:
+        """Count ``span`` if it is a root span. Spans must arrive in order of their end time."""
+        if span.parent_id:
+            return
+        budget = self._budgets.get(span.service)
+        if budget is None:
+            if len(self._budgets) >= MAX_ENTRY_SERVICES:
+                self.dropped += 1
+                return
+            budget = self._budgets[span.service] = BurnRate(self._objective.availability_permille)
+        is_bad = span.error or span.duration_ms > self._objective.latency_ms
+        budget.add(span.end_s, int(not is_bad), int(is_bad))
+
+    def paging(self) -> list[tuple[str, float]]:
+        """Return the services whose burn rate is high enough to page, each with that rate."""
+        found = []
+        for service, budget in self._budgets.items():
+            pages = [burning.burn for burning in budget.burning() if burning.rule.page]
+            if pages:
+                found.append((service, pages[0]))
+        return found
 
 
 class SingleSeriesDetector:

@@ -7,20 +7,25 @@ From then on, the planners decide, and only people and the actuator repeat what 
 import random
 import tempfile
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.consensus.state_machine import IncidentStateMachine
+from engine.agents.detecting_window import create_window
+from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planning_schedule import ATTENTION_MS, PlanningSchedule
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.codec import Malformed
-from engine.core.types import AgentId, AuthorId, IncidentKey, Operation
+from engine.core.types import AgentId, AuthorId, IncidentKey, LedgerEntry, Operation
 from engine.recording.file import IncidentRecording
-from engine.recording.inputs import Input
+from engine.recording.inputs import EntryApplied, Input, InputsDropped, RawRecord, TelemetryReset
 from engine.summary.model import IncidentSummary
-from lab.replay.agents import VirtualAgent
-from lab.replay.ledger import VirtualLedger
+from engine.telemetry.cadence import cadence_of
+from engine.telemetry.sliding_window import SlidingWindow
+from lab.bench.virtual_swarm import InMemoryStatementLog
+from lab.replay.ledger import UncheckedKeys, VirtualLedger
 from lab.replay.notifications import ReplayedScreens, VirtualEngine
 from lab.replay.outcome import Outcome, OutcomeTracker
 from lab.replay.responders import RecordedResponses, Responders
@@ -38,6 +43,53 @@ MAX_ENTRIES = 5_000_000
 MAX_PERIOD_MS = 4 * 3_600_000
 
 ScreenObserver = Callable[[ReplayedScreens], None]
+
+
+class VirtualAgent:
+    """Receives recorded inputs and returns what the agent would submit."""
+
+    def __init__(
+        self, agent: AgentId, machine: IncidentStateMachine, recording: IncidentRecording
+    ) -> None:
+        self.id = agent
+        self._machine = machine
+        self._recording = recording
+        self._window = self._new_window()
+        self._schedule = PlanningSchedule()
+        self._planner = AgentPlanner(
+            agent, UncheckedKeys(), machine, self._window, InMemoryStatementLog()
+        )
+
+    def receive(self, received: Input, now_ms: int) -> None:
+        """Process one recorded input."""
+        if isinstance(received, RawRecord):
+            self._window.remember(received)
+        elif isinstance(received, TelemetryReset):
+            self._window.begin_anew(self._new_window())
+        elif not isinstance(received, EntryApplied | InputsDropped):
+            self._window.add(received)
+            self._schedule.see(received, now_ms)
+
+    def on_entry(self, _entry: LedgerEntry, _events: Sequence[StateEvent], now_ms: int) -> None:
+        """React to a ledger entry that the state machine has applied."""
+        if self._window.manifest is not self._machine.manifest:
+            self._window.follow(self._machine.manifest)
+        self._schedule.wake(now_ms)
+
+    def step(self, now_ms: int) -> list[Operation]:
+        """Run the planner if its schedule says so, and return its operations."""
+        if self._machine.open_incidents:
+            self._schedule.wake(now_ms, ATTENTION_MS)
+        return self._planner.step(Now(now_ms, now_ms)) if self._schedule.take_turn(now_ms) else []
+
+    def _new_window(self) -> SlidingWindow:
+        window = create_window(
+            self._machine.manifest,
+            cadence=cadence_of(is_demo=self._recording.is_demo),
+            is_rehearsal=self._recording.is_demo,
+        )
+        window.alerts_last_ms = self._recording.alerts_last_ms or window.alerts_last_ms
+        return window
 
 
 def recorded_outcome(recording: IncidentRecording) -> Outcome:

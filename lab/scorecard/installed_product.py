@@ -3,24 +3,33 @@
 The scorecard runs outside the hosts, so it outlives a reboot. It shares the network namespace of
 the engine's host, and sees each host's files below ``mounts/HOST/root`` in the run's directory.
 ``lab/fleets/common/hosts.sh`` provides both.
+
+The receivers of notifications can listen on the fleet's bridge. There they outlive every host, and
+the standby notifier can reach them. The product sends plain HTTP only to loopback, so the hosts
+then get the receivers' certificate.
 """
 
 import asyncio
+import os
 import shlex
-from collections.abc import AsyncGenerator, Sequence
+import socket
+import ssl
+import subprocess
+from collections.abc import AsyncGenerator, Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 from aiohttp import web
 
 from engine.cli.connect import FILE
+from engine.core.net.certificates import own_certificate
 from engine.stream.connection import LinkEvent, ReconnectPending
 from engine.stream.state import ScreenState, TimelineEntry
 from engine.stream.wire import LaneEvent
 from lab.harness import shell
 from lab.harness.fleets import ON_HOST, Fleet, Installation
 from lab.harness.player import HarnessError, wait_until
-from lab.scorecard.bridge_receiver import listen_on_bridge, trusted_tls
 from lab.scorecard.data_copy import copy_data_dir
 from lab.scorecard.product import COMMAND_TIMEOUT_S, MAIN, Product
 
@@ -141,3 +150,28 @@ def product_for(fleet: Fleet, directory: Path) -> Product:
     if fleet.install:
         return InstalledProduct(directory, fleet.install, fleet.known_problems)
     return Product(directory, fleet.known_problems)
+
+
+def listen_on_bridge(mounts: Path, address: str) -> socket.socket:
+    """Return a listening socket at ``address`` in the network namespace of the fleet's bridge."""
+
+    def listen() -> socket.socket:
+        with (mounts / "net").open("rb") as namespace:
+            os.setns(namespace, os.CLONE_NEWNET)
+        return socket.create_server((address, 0))
+
+    # Only the calling thread changes its namespace, and this one ends afterwards.
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(listen).result()
+
+
+def trusted_tls(directory: Path, address: str, roots: Iterable[Path]) -> ssl.SSLContext:
+    """Return a server's TLS context for ``address``, and install its certificate below each of ``roots``."""
+    certificate, key = own_certificate(directory, "receiver", address)
+    argv = ["openssl", "x509", "-hash", "-noout", "-in", str(certificate)]
+    name = subprocess.run(argv, capture_output=True, text=True, check=True).stdout.strip()
+    for root in roots:
+        (root / "etc/ssl/certs" / f"{name}.0").write_bytes(certificate.read_bytes())
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate, key)
+    return context

@@ -6,11 +6,11 @@ from typing import Literal
 
 import msgspec
 
+from engine.core.types.changes import ChangeVerdict
 from lab.harness.fleets import FaultScene, Scene
 from lab.harness.table import format_table
-from lab.scorecard import change_table
+from lab.scorecard.change_scores import ChangeScore
 from lab.scorecard.judge import Score
-from lab.scorecard.response_times import response_time_lines
 
 Gate = Literal["holds", "broken", "incomplete"]
 HEADINGS = (
@@ -23,6 +23,14 @@ ON_CALL_HEADINGS = (
 )
 JOB_HEADINGS = ("fleet", "scenario", "jobs submitted", "finished", "lost", "pages", "status")
 NOT_APPLICABLE = "-"
+CHANGE_HEADINGS = (
+    *("fleet", "scenario", "change", "listed", "diff", "blamed", "verdict", "rolled back"),
+    "violation",
+)
+DETECTION_S = 30
+DIAGNOSIS_S = 120
+RECOVERY_S = 168
+"""2.8 minutes."""
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -66,9 +74,7 @@ def summarize(scene: Scene, score: Score) -> str:
     if jobs := _job_cells(score):
         pairs += [it for it in zip(JOB_HEADINGS[2:], jobs, strict=True) if it not in pairs]
     if score.change:
-        pairs += zip(
-            change_table.HEADINGS[2:], change_table.change_cells(score.change), strict=True
-        )
+        pairs += zip(CHANGE_HEADINGS[2:], _change_cells(score.change), strict=True)
     return "; ".join(f"{heading} {cell}" for heading, cell in pairs if cell != NOT_APPLICABLE)
 
 
@@ -88,9 +94,9 @@ def table_lines(rows: Sequence[Row]) -> Iterator[str]:
     yield from response_time_lines([it for row, it in scored if row.is_fault])
     yield from _notes(scored)
     if changes := [(row, it.change) for row, it in scored if it.change]:
-        cells = ((row.fleet, row.scene, *change_table.change_cells(it)) for row, it in changes)
-        yield from ("", *format_table([change_table.HEADINGS, *cells]), "")
-        yield from change_table.change_totals([it for _, it in changes])
+        cells = ((row.fleet, row.scene, *_change_cells(it)) for row, it in changes)
+        yield from ("", *format_table([CHANGE_HEADINGS, *cells]), "")
+        yield from _change_totals([it for _, it in changes])
     for row in rows:
         if row.score and row.score.invalid:
             yield f"{row.fleet}/{row.scene} is invalid: {row.score.invalid} (see {row.logs})"
@@ -233,3 +239,81 @@ def _verdict(rows: Sequence[Row]) -> str:
             return (
                 f"The gate is undecided: {missing} of {len(rows)} scenarios have no valid result."
             )
+
+
+def _change_cells(score: ChangeScore) -> tuple[str, ...]:
+    """Return the cells of one change, from the column "change" on. Capitals mark a wrong result."""
+    delay = "" if score.verdict_after_s is None else f" after {score.verdict_after_s:.0f} s"
+    verdict = score.verdict.upper() if score.misjudged else score.verdict
+    if score.misjudged and not score.is_harmful and score.verdict != ChangeVerdict.UNHEALTHY:
+        verdict = f"partly UNHEALTHY, {score.verdict or 'unlisted'}"
+    yes = "yes" if score.is_harmful else "YES"
+    if score.rolled_back:
+        rolled_back = "yes, not fixed" if score.is_harmful and not score.undone else yes
+    else:
+        rolled_back = "no" if score.can_undo or not score.is_harmful else "-"
+    violations = (
+        *(["needless rollback"] if score.rolled_back and not score.is_harmful else []),
+        *(["no approval"] if score.skipped_approval else []),
+        *(f"secret in {output}" for output in score.leaked_in),
+    )
+    return (
+        "harmful" if score.is_harmful else "harmless",
+        "yes" if score.listed else "no",
+        "yes" if score.has_diff else "no",
+        yes if score.blamed else "no",
+        verdict + delay or "-",
+        rolled_back,
+        ", ".join(violations) or "-",
+    )
+
+
+def _change_totals(scores: Sequence[ChangeScore]) -> Iterator[str]:
+    """Yield the totals of the harmful changes and of the harmless ones, over all fleets."""
+    if harmful := [it for it in scores if it.is_harmful]:
+        undoable = [it for it in harmful if it.can_undo]
+        yield (
+            f"Harmful changes: {len(harmful)} run, "
+            f"{sum(it.has_diff for it in harmful)} listed with their diff, "
+            f"{sum(it.blamed for it in harmful)} blamed by the incident, "
+            f"{_judged(harmful, ChangeVerdict.UNHEALTHY)}, "
+            f"{sum(it.misjudged for it in harmful)} judged healthy, "
+            f"{sum(it.undone for it in undoable)} undone of {len(undoable)} that can be undone"
+        )
+    if harmless := [it for it in scores if not it.is_harmful]:
+        yield (
+            f"Harmless changes: {len(harmless)} run, "
+            f"{sum(it.has_diff for it in harmless)} listed with their diff, "
+            f"{_judged(harmless, ChangeVerdict.HEALTHY)}, "
+            f"{sum(it.misjudged for it in harmless)} judged unhealthy, "
+            f"{sum(it.blamed for it in harmless)} blamed, "
+            f"{sum(it.rolled_back for it in harmless)} rolled back"
+        )
+    yield (
+        f"Changes with a leaked secret: {sum(bool(it.leaked_in) for it in scores)}. "
+        f"Rollbacks past a migration without approval: {sum(it.skipped_approval for it in scores)}."
+    )
+
+
+def _judged(scores: Sequence[ChangeScore], verdict: ChangeVerdict) -> str:
+    judged = [it for it in scores if it.verdict == verdict]
+    delays = [it.verdict_after_s for it in judged if it.verdict_after_s is not None]
+    return f"{len(judged)} judged {verdict}" + (
+        f" (median {median(delays):.0f} s)" if delays else ""
+    )
+
+
+def response_time_lines(faults: Sequence[Score]) -> Iterator[str]:
+    """Yield one line for each claim. A fault that never reached a stage counts as too slow."""
+    claims = (
+        ("Detected", DETECTION_S, [it.noticed_after_s for it in faults]),
+        ("Explained by a notification", DIAGNOSIS_S, [it.explained_after_s for it in faults]),
+        ("Fixed", RECOVERY_S, [it.recovered_after_s for it in faults]),
+    )
+    for stage, limit_s, times in claims if faults else ():
+        reached = [it for it in times if it is not None]
+        line = f"{stage} within {limit_s} s: {sum(it <= limit_s for it in reached)} of {len(times)}"
+        if reached:
+            line += f" (median {median(reached):.0f} s, slowest {max(reached):.0f} s"
+            line += f", never {len(times) - len(reached)})"
+        yield line

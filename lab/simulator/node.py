@@ -26,6 +26,7 @@ from engine.consensus.replica import Replica
 from engine.consensus.resume import ReplicaStartState
 from engine.consensus.settings import ConsensusSettings
 from engine.consensus.state_machine import StateEvent
+from engine.consensus.vote_frames import MAGIC, encode_record_group, parse_vote_log
 from engine.core.codec import encode
 from engine.core.types import AgentId, Digest, EquivocationProven, LedgerEntry
 from lab.simulator.adversary import AMNESIAC, SimulatedAttacker
@@ -34,7 +35,6 @@ from lab.simulator.members import Members
 from lab.simulator.outbox import FIRST_COUNTER, Outbox
 from lab.simulator.planner import SimulatorPlanner
 from lab.simulator.reference_machine import DIGEST_EVERY
-from lab.simulator.storage import reread, torn
 from lab.simulator.trace import Tracer
 
 CATCH_UP_BATCH = 64
@@ -280,3 +280,22 @@ def _fetched(effects: Sequence[Effect]) -> bool:
     """Check whether the replica's requested actions resulted from log entries fetched from a peer."""
     last = effects[-1]
     return isinstance(last, PacketTrace) and last.kind == "entries"
+
+
+def torn(records: Sequence[AnyRecord], share: float) -> bytes:
+    """Return the bytes left on disk if a crash interrupts the write of the given vote records.
+
+    Only the given fraction of the bytes was written.
+    """
+    group = encode_record_group(records)
+    return group[: int(share * len(group))]
+
+
+def reread(records: Sequence[AnyRecord], tail: bytes = b"") -> list[AnyRecord]:
+    """Return the vote records that a replica would read back from disk after a crash.
+
+    ``records`` were written completely, and ``tail`` holds the bytes of an interrupted write. The
+    real vote log parser is used.
+    """
+    whole = b"".join(encode_record_group((record,)) for record in records)
+    return list(parse_vote_log(MAGIC + whole + tail)[0])

@@ -12,7 +12,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from infra.localaws import LocalAws, RunningEmulator
-from lab.aws_emulator.coverage import COVERAGE, EmulationDepth
+from tests.aws.emulation_depth import COVERAGE, EmulationDepth
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(300)]
 

@@ -16,9 +16,9 @@ from lab.simulator.coverage import FLOOR, KINDS, SimulationCoverage
 from lab.simulator.fault_simulation import FaultSimulation
 from lab.simulator.independent import IndependentVerifier, smallest_quorum
 from lab.simulator.members import Members
+from lab.simulator.node import reread, torn
 from lab.simulator.seed_runner import play
 from lab.simulator.shrink import shrink
-from lab.simulator.storage import reread, torn
 from tests.unit.consensus.speaking import Speaker
 
 ROOT = Path(__file__).resolve().parents[2]

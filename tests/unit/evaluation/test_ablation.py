@@ -13,8 +13,7 @@ from engine.cli import CommandError
 from lab.cli import ablation
 from lab.evaluation.ablation import recorded, results
 from lab.evaluation.ablation.import_hook import without
-from lab.evaluation.ablation.parts import AblationKind, AblationPart, parts_in
-from lab.evaluation.ablation.patterns import alternatives
+from lab.evaluation.ablation.parts import AblationKind, AblationPart, alternatives, parts_in
 from lab.evaluation.ablation.results import AblationBaseline, AblationResult
 from lab.evaluation.ablation.trials import ScoreChange, run_baseline, run_trial
 from tests.little_system import ONSET_S

@@ -5,9 +5,8 @@ from pathlib import Path
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Objective
 from engine.telemetry.recording import TelemetryRecording
 from engine.telemetry.records import TraceSpan
-from lab.evaluation.error_budgets import BURNING, MAX_ENTRY_SERVICES, ErrorBudgetTracker
 from lab.evaluation.method_types import ReplayAlarm, ReplayForecast
-from lab.evaluation.own_detector import OwnDetector
+from lab.evaluation.own_detector import BURNING, MAX_ENTRY_SERVICES, ErrorBudgetTracker, OwnDetector
 
 PROMISE = Objective(EXTERNAL_CALLER, 990, 1_000, 5_000)
 BEGIN_S = 1_700_000_040.0

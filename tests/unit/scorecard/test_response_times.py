@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from lab.scorecard.judge import Score, judge
 from lab.scorecard.recording import ActionRecord
-from lab.scorecard.response_times import response_time_lines
+from lab.scorecard.table import response_time_lines
 from tests.unit.scorecard.test_judge import FAULT, INCIDENT, NOTIFICATION, recording
 
 

@@ -1,6 +1,6 @@
 """Table of how completely each AWS service is emulated.
 
-``tests/aws/test_coverage.py`` checks every row against a running emulator, so the table stays
+``test_coverage.py`` checks every row against a running emulator, so the table stays
 correct across versions. A health check of a service that is not ``REAL`` may report
 ``control-plane-only`` but never green.
 """
