@@ -17,7 +17,7 @@ from engine.integrations.supervisord.binding import Supervisord
 from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import describe_action, on_this_machine
 from engine.server.agent.agent_replacement import MAIN
-from lab.soak import shell
+from lab.harness import shell
 from lab.soak.observed_instance import ObservedInstance
 from lab.soak.scenarios import BuiltinScenarioKind, BuiltinSoakScenario
 

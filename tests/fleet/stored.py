@@ -79,12 +79,12 @@ class GoingOn:
             settings = stored / "mine.toml"
             port = f"port = {free_ports(AGENTS + 1)}"
             settings.write_text(re.sub(r"port = \d+", port, settings.read_text()))
-            words = ("engine", "--config", str(settings), "--run-dir", root)
+            words = ("serve", "engine", "--config", str(settings), "--data-dir", root)
             self.paths.settings.write_text(settings.read_text())
         self.port = int(re.findall(r"port = (\d+)", self.paths.settings.read_text())[0])
         self._processes = [self._start("engine", *words)]
         by_hand(self.paths.stream_address.exists, 40, "a stream for screens")
-        self._processes.append(self._start("story", "console", "--plain", "--run-dir", root))
+        self._processes.append(self._start("story", "console", "--plain", "--data-dir", root))
 
     def _start(self, name: str, *words: str) -> subprocess.Popen[bytes]:
         with (self.folder / f"{name}.said").open("wb") as said:

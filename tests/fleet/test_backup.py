@@ -33,20 +33,20 @@ def test_a_restored_instance_continues_and_closes_the_open_incident(
 ) -> None:
     stored = unpacked(FORMATS[1], tmp_path)
     backup, restored = tmp_path / "mine.backup", stored / "restored"
-    released = run(stored, "restore", str(stored / "run.backup"), str(stored / "released"))
+    released = run(stored, "admin", "restore", str(stored / "run.backup"), str(stored / "released"))
     lost = GoingOn(stored, "released")
     ends.callback(lost.kill)
     by_hand(lambda: "swarm         ready" in lost.story, 40, f"ready: {lost.story}")
     lost.page("firing")
     by_hand(lambda: is_open(lost), 40, lost.story)
 
-    said = run(stored, "backup", "--run-dir", str(lost.paths.root), str(backup))
+    said = run(stored, "admin", "backup", "--data-dir", str(lost.paths.root), str(backup))
     found = usage_by_file(files_below(lost.paths.root))
     # Decisions after this point are lost.
     lost.page("resolved")
     by_hand(lambda: not is_open(lost), 60, lost.story)
     lost.kill()
-    told = run(stored, "restore", str(backup), str(restored))
+    told = run(stored, "admin", "restore", str(backup), str(restored))
     *_, following = told.splitlines()
     again = GoingOn(stored, "restored", *following.split("main.py ")[1].split())
     ends.callback(again.stop)
@@ -60,6 +60,6 @@ def test_a_restored_instance_continues_and_closes_the_open_incident(
     again.page("resolved")
     by_hand(lambda: not is_open(again), 60, again.story)
     genesis, ledger = again.paths.genesis, again.paths.engine_ledger
-    proof = run(stored, "verify", "--unsealed", "--trust", str(genesis), str(ledger))
+    proof = run(stored, "admin", "verify", "--unsealed", "--trust", str(genesis), str(ledger))
     assert "hash chain and signatures are valid" in proof
     assert not list(again.paths.engine.glob("evidence/*"))

@@ -28,9 +28,9 @@ def test_a_stored_drill_ledger_verifies_and_replays_and_its_recording_is_evaluat
     ledger, genesis = str(stored / "drill/ledger.sqlite"), str(stored / "drill/genesis.json")
     results = stored / "results.jsonl"
 
-    proof = run(stored, "verify", "--trust", genesis, ledger)
+    proof = run(stored, "admin", "verify", "--trust", genesis, ledger)
     story = run(stored, "console", "--plain", "--replay", ledger)
-    run(stored, "evaluate", str(stored / "recording"), "--out", str(results))
+    run(stored, "lab", "evaluate", str(stored / "recording"), "--out", str(results))
 
     assert "1 incidents, 1 certificates, each signed by a quorum" in proof
     assert "acted         actuator: step 1 done" in story
@@ -48,7 +48,7 @@ def test_a_stored_ledger_with_changes_and_guarded_actions_replays(stored: Path) 
     change, session = DEMO_TARGETS[stored.name]
     ledger, genesis = str(stored / "demo/ledger.sqlite"), str(stored / "demo/genesis.json")
 
-    proof = run(stored, "verify", "--trust", genesis, ledger)
+    proof = run(stored, "admin", "verify", "--trust", genesis, ledger)
     story = run(stored, "console", "--plain", "--replay", ledger)
 
     assert "3 incidents, 3 certificates, each signed by a quorum" in proof
@@ -79,7 +79,7 @@ def test_a_cluster_killed_with_an_open_incident_resumes_and_closes_it(
         cluster.folder / "run/genesis.json",
     )
     # A quorum seals the ledger within seconds of its last entry.
-    words = ("verify", "--trust", str(genesis), str(ledger))
+    words = ("admin", "verify", "--trust", str(genesis), str(ledger))
     by_hand(lambda: not asked(cluster.folder, *words).returncode, 40, f"holds: {ledger}")
     proof = run(cluster.folder, *words)
     assert "hash chain and signatures are valid; a quorum sealed its end" in proof
