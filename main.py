@@ -20,10 +20,12 @@ if sys.version_info < (3, 14):  # An older Python cannot parse the modules below
         "Run make venv, then use .venv/bin/python"
     )
 
+from engine import VERSION
 from engine.cli import CommandError
 from engine.cli.command_table import COMMANDS, FIRST_EXAMPLES, GROUPS, HEADINGS, Command
-from engine.cli.program import INSTALLED, NAME, VERSION, platform_error, use_utf8_output
+from engine.cli.program import NAME, platform_error, use_utf8_output
 from engine.cli.redacted_output import redacted_output
+from engine.core.installation import INSTALLED
 from engine.core.redaction import redact_output
 from engine.migrations.command_lines import current_arguments
 

@@ -27,8 +27,6 @@ from infra.environments import (
 from infra.findings import read_rule_violations
 from infra.tools import use_bundled_node
 
-__all__ = ["SynthesisFailed", "main", "synthesise"]
-
 
 class SynthesisFailed(Exception):
     """Synthesis failed because of a cdk-nag rule violation or an inconsistency in the app."""

@@ -22,8 +22,6 @@ from infra.stacks.streams import build_streams
 from infra.stacks.tunnel import build_tunnel
 from infra.staging import stage_functions, stage_image
 
-__all__ = ["build_cdk_app"]
-
 CDK_FEATURE_FLAGS = (
     "@aws-cdk/aws-ecs:arnFormatIncludesClusterName",
     "@aws-cdk/aws-iam:minimizePolicies",

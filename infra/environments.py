@@ -18,22 +18,7 @@ from engine.core.io.toml_files import read_toml
 from engine.llm.settings import LlmConfig as ScribeModels
 from infra.account_facts import AccountFacts
 from infra.models import DEFAULT_MODELS, BedrockModelIds
-from infra.placement import Placement, ResourceSizes, fargate_memory_mib, place_agents
-
-__all__ = [
-    "ACCOUNTS_FILE",
-    "LOCAL_ACCOUNT",
-    "NAMES",
-    "SWARM_SETTINGS_DIR",
-    "AccountSettings",
-    "DataRemovalPolicy",
-    "DeployApprovalPolicy",
-    "Environment",
-    "ResourceSizes",
-    "fargate_memory_mib",
-    "load_environment",
-    "read_account_settings",
-]
+from infra.placement import Placement, ResourceSizes, place_agents
 
 ACCOUNTS_FILE = Path(__file__).with_name("accounts.toml")
 SWARM_SETTINGS_DIR = Path(__file__).resolve().parents[1] / "assets" / "watched"

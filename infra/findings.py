@@ -7,8 +7,6 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import STATE_BYTES, read_bounded_bytes
 
-__all__ = ["CdkRuleViolation", "read_rule_violations"]
-
 
 class CdkRuleViolation(msgspec.Struct, frozen=True):
     """A violation of one rule by one construct."""

@@ -9,8 +9,6 @@ from typing import NamedTuple
 
 from infra.models import AccountRegion
 
-__all__ = ["BedrockModelAccess", "geography_problem", "required_model_access"]
-
 _GEOGRAPHIES = {
     "us": ("us-",),
     "eu": ("eu-",),

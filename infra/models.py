@@ -11,8 +11,6 @@ from typing import Protocol
 
 import msgspec
 
-__all__ = ["DEFAULT_MODELS", "EMBEDDING_DIMENSIONS", "AccountRegion", "BedrockModelIds"]
-
 EMBEDDING_DIMENSIONS = 1536
 """Vector size of Titan Text Embeddings v1. Its successor has at most 1024."""
 

@@ -10,15 +10,6 @@ from dataclasses import dataclass
 from engine.core.types import AgentId
 from infra.environments import Environment
 
-__all__ = [
-    "HARNESS_RESOURCE_TYPE",
-    "LLM_METADATA_KEY",
-    "PORT_FORWARDING_DOCUMENT",
-    "RUNBOOKS_PREFIX",
-    "STREAM_PORT",
-    "ResourceNames",
-]
-
 PREFIX = "ic"
 RUNBOOKS_PREFIX = "runbooks/"
 """The key prefix in the archive bucket from which the knowledge base reads."""

@@ -13,8 +13,6 @@ from engine.stream.saved_engines import SavedEngines
 from infra.environments import Environment
 from infra.names import OPERATORS_OUTPUT, ResourceNames
 
-__all__ = ["local_operator_entry"]
-
 
 def with_first_operators(
     environment: Environment, outputs: Callable[[list[str]], Mapping[str, str]]

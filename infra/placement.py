@@ -11,13 +11,6 @@ from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.cluster.quorum import quorum_of
 from engine.core.types import AgentId
 
-__all__ = [
-    "Placement",
-    "ResourceSizes",
-    "fargate_memory_mib",
-    "place_agents",
-]
-
 
 @dataclass(frozen=True)
 class Placement:

@@ -7,8 +7,6 @@ allowlist cannot include a secret by omission.
 import shutil
 from pathlib import Path
 
-__all__ = ["IMAGE_PARTS", "stage_functions", "stage_image"]
-
 REPOSITORY = Path(__file__).resolve().parents[1]
 IMAGE_PARTS = (
     "main.py",

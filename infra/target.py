@@ -16,15 +16,6 @@ from infra.environments import Environment
 if TYPE_CHECKING:
     import boto3
 
-__all__ = [
-    "AwsClient",
-    "AwsTarget",
-    "WrongTarget",
-    "check_account",
-    "check_region_and_endpoints",
-    "confirm_target",
-    "describe_target",
-]
 
 type AwsClient = Any
 """A boto3 service client. Its methods are generated at run time, so there is no static type."""

@@ -5,8 +5,6 @@ import json
 import os
 from pathlib import Path
 
-__all__ = ["cdk_command", "cdk_version", "node_binary", "use_bundled_node"]
-
 
 def _package(name: str) -> Path:
     spec = importlib.util.find_spec(name)

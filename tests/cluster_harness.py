@@ -6,8 +6,7 @@ from pathlib import Path
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.certificate import certificate_digest, plan_digest, sign_body
 from engine.consensus.cluster.effective_policy import Amendments
-from engine.consensus.cluster.epoch_changes import EpochConfig, claim
-from engine.consensus.cluster.epoch_config import AmendedEpochStart
+from engine.consensus.cluster.epoch_config import AmendedEpochStart, EpochConfig, claim
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.genesis import (

@@ -11,8 +11,6 @@ import sys
 
 from engine.core.process.descriptors import memfd_create
 
-__all__ = ["add_descriptor_option", "hide_arguments"]
-
 _OPTION = "--concealed"
 
 

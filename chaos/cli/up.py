@@ -24,10 +24,9 @@ from engine.cli import CommandError
 from engine.cli.component import swarm_size
 from engine.cli.doctor import DEMO_PACKAGES, EXTRAS
 from engine.cli.extras import ensure
-from engine.cli.program import INSTALLED
 from engine.consensus.cluster.policy import DRILL_RULES, DRY_RUN_RULES, Rules
 from engine.core.codec import Malformed
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, INSTALLED
 from engine.core.paths import DataPaths
 from engine.core.process.foreground import foreground_process
 from engine.core.process.parent_watch import die_with_parent_hook
@@ -35,8 +34,6 @@ from engine.core.process.supervisor import end
 from engine.core.process.terminal import TerminalHangupGuard
 from engine.llm.settings import read_llm_config
 from engine.notify.settings import read_notify_config
-
-__all__ = ["add_arguments", "run"]
 
 WINDOW_TIMEOUT_S = 60.0
 """How long a drill waits for the 3D window. It takes 20 s on a loaded machine without a GPU."""

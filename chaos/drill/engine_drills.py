@@ -25,8 +25,6 @@ from engine.core.process.parent_watch import die_with_parent_hook
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.state import DrillRow, DrillTimes
 
-__all__ = ["MAX_SEED", "DrillLauncher"]
-
 DRILL_BANNER = "on this fleet: a real fault is injected and then reverted"
 FEATURED_EXPERIMENTS = (
     *("kill-payments", "bad-deploy", "leak", "quiet", "hang"),

@@ -10,8 +10,6 @@ from aiohttp import web
 
 from engine.core.net.access import ListenConfig
 
-__all__ = ["reject_browser_requests"]
-
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 

@@ -39,8 +39,6 @@ from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.types import InstanceId
 
-__all__ = ["FaultHandler", "FaultManager", "ShopFaultTarget", "injector_for"]
-
 PROBE_REQUESTS = 30
 """Requests per measurement.
 

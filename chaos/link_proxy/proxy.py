@@ -22,13 +22,11 @@ from chaos.fleet.browser_guard import reject_browser_requests
 from chaos.fleet.exposition import CONTENT_TYPE
 from chaos.fleet.instance_ports import InstancePorts, instances_path
 from chaos.fleet.wiring import LOOPBACK, Wiring, link_name, proxy_name, read_wiring, wiring_path
-from chaos.link_proxy.connection import CalleeConnection, CallerConnection
+from chaos.link_proxy.connection import CallerConnection
 from chaos.link_proxy.exchange import LinkFailureReason
 from chaos.link_proxy.listener import ProxyListener
 from chaos.link_proxy.metrics import ProxiedLink, format_link_metrics
 from chaos.link_proxy.toxiproxy_api import ToxiproxyApi
-
-__all__ = ["CalleeConnection", "CallerConnection", "close_timed_out", "links_of", "main", "serve"]
 
 RESPONSE_TIMEOUT_S = 5.0
 """A request times out after this long, which is twice the outermost caller's timeout."""

@@ -12,8 +12,6 @@ from controlroom.shared.store import ScreenStore
 from engine.core.installation import COMMAND
 from engine.stream.state import QuestionRow
 
-__all__ = ["AliasPrompt", "AliasSetter"]
-
 AliasSetter = Callable[[str, str], str]
 """Callback that sets a telemetry name as a service's alias, or ignores it if the service is empty.
 

@@ -11,8 +11,6 @@ from controlroom.console.fleets_screen import FleetScreen, FleetsScreen
 from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
 from engine.stream.local_instances import EngineLocator
 
-__all__ = ["FleetsApp"]
-
 SINGLE_FLEET_ACTIONS = INCIDENT_ACTIONS | {
     "freeze",
     "thaw",

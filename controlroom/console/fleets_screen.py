@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from controlroom.shared.fleets import FleetRow
     from controlroom.shared.store import ScreenStore
 
-__all__ = ["FleetScreen", "FleetsScreen"]
 
 _INSET = 2
 CANNOT_REMOVE_MESSAGE = (

@@ -4,8 +4,6 @@ from textual.content import Content
 
 from controlroom.console.draw.text import clean
 
-__all__ = ["literal", "plain_lines"]
-
 
 def plain_lines(text: str) -> str:
     """Replace the unprintable characters in ``text``, but keep its line breaks."""

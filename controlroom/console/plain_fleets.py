@@ -9,8 +9,6 @@ from controlroom.console.draw.text import clean, clock
 from controlroom.shared.fleet_poller import FleetPoller
 from controlroom.shared.fleets import URGENCY_LABELS, FleetRow, FleetUrgency
 
-__all__ = ["FleetChangeFormatter", "print_fleet_changes"]
-
 POLL_INTERVAL_S = 1.0
 
 

@@ -4,21 +4,6 @@ from controlroom.shared.row_accessors import split_health
 from engine.stream.deploy_commands import DeployVerb
 from engine.stream.state import DeployRow, Health, ScreenState
 
-__all__ = [
-    "ENVIRONMENT_ORDER",
-    "LOCAL",
-    "checks_placeholder",
-    "checks_summary",
-    "deploy_blocker",
-    "deploy_stale_reason",
-    "describe_deploy",
-    "effective_verb",
-    "environment_row",
-    "environment_rows",
-    "needs_confirmation",
-    "needs_typed_name",
-]
-
 LOCAL = "local"
 """Name of the environment that runs in an emulator and holds no real resources."""
 ENVIRONMENT_ORDER = ("local", "small", "dev", "staging", "prod")

@@ -4,18 +4,6 @@ from typing import NamedTuple
 
 from engine.stream.state import ScreenState
 
-__all__ = [
-    "CONFIRMATION_TITLE",
-    "DrillChoice",
-    "DrillResultMessage",
-    "all_drills",
-    "available_drills",
-    "describe_drill",
-    "drill_blocker",
-    "finished_drill",
-    "seed_of",
-]
-
 CONFIRMATION_TITLE = "Inject a real fault into this fleet?"
 MAX_CHOICES = 9
 """Maximum number of drills listed, because each is selected with one digit."""

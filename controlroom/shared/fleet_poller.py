@@ -11,8 +11,6 @@ from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
 
-__all__ = ["FleetEndpoint", "FleetPoller"]
-
 SUBSCRIPTION = StreamSubscription(hz=1)
 """Subscription at the lowest update rate that an engine offers."""
 FIND_EVERY_S = 2.0

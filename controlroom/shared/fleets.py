@@ -10,15 +10,6 @@ from controlroom.shared.user_health import user_facing_health
 from engine.stream.labels import status_label
 from engine.stream.state import Health, IncidentRow, ScreenState
 
-__all__ = [
-    "URGENCY_LABELS",
-    "EngineReachability",
-    "FleetRow",
-    "FleetUrgency",
-    "fleet_row",
-    "worst_first",
-]
-
 ESCALATED_STATUSES = frozenset({"handed over", "only observed"})
 """Incident statuses in which the swarm has stopped acting and a person must take over."""
 

@@ -9,8 +9,6 @@ from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.remote import find_remote_engine
 from engine.stream.saved_engines import SavedEngines
 
-__all__ = ["KnownFleets"]
-
 
 class KnownFleets:
     """Callable that lists the fleets of local instances and saved remote engines.

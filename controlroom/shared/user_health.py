@@ -8,8 +8,6 @@ from engine.stream.state import Health, ScreenState
 from engine.stream.system_map import new_outages
 from engine.stream.uncounted_requests import why_uncounted
 
-__all__ = ["UserFacingHealth", "user_facing_health"]
-
 MIN_FAILING_SHARE = 0.02
 """The share of failed requests from which users are not shown as healthy during an incident."""
 

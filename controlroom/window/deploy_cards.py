@@ -9,8 +9,6 @@ from controlroom.window.scene.palette import BAD, DIM, HEALTH, INK, KINDS, WARN
 from engine.stream.labels import drift_label
 from engine.stream.state import DeployRow
 
-__all__ = ["deploy_card", "environment_label"]
-
 _MAX_LINES = 8
 _MAX_RUNS = 4
 _PART_LINES = 3

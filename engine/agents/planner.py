@@ -15,9 +15,6 @@ from itertools import islice
 from engine.agents.changes.judge import ChangeJudge
 from engine.agents.detect.finding_reports import FindingReporter
 from engine.agents.detect.opening import (
-    DEPUTY_OPENS_AFTER_MS,
-    FURTHER_OPENS_AFTER_MS,
-    SETTLE_MS,
     IncidentOpener,
 )
 from engine.agents.detect.severity import (
@@ -37,7 +34,7 @@ from engine.agents.past_attempts import (
     load_shedding_ms,
     recovered_before_action,
 )
-from engine.agents.proposals import PEER_PROPOSES_AFTER_MS, ProposalHandler, StatementLog
+from engine.agents.proposals import ProposalHandler, StatementLog
 from engine.agents.records import background_operations
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.agents.timeouts import (
@@ -93,7 +90,7 @@ from engine.core.types import (
     SymptomSourcesCleared,
 )
 from engine.diagnosis.scope import causes_of, is_about_findings
-from engine.diagnosis.timing import AFTERMATH_MS, CONCLUSIVE_PERMILLE
+from engine.diagnosis.timing import AFTERMATH_MS
 from engine.symptoms.finding_anomalies import bad_requests_since, rests_on_old_requests
 from engine.symptoms.probe_evidence import (
     suspects_of,
@@ -101,16 +98,6 @@ from engine.symptoms.probe_evidence import (
 from engine.telemetry.sliding_window import STALE_MS, SlidingWindow
 
 # Includes names that other modules define and that external programs import from here.
-__all__ = [
-    "CONCLUSIVE_PERMILLE",
-    "DEPUTY_OPENS_AFTER_MS",
-    "FURTHER_OPENS_AFTER_MS",
-    "PEER_PROPOSES_AFTER_MS",
-    "SETTLE_MS",
-    "AgentPlanner",
-    "Now",
-    "StatementLog",
-]
 
 TRAFFIC_CLEARS_MS = 60_000
 """Extra time for evidence from before a fix to expire, such as a finding from an access log."""

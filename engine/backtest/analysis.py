@@ -24,16 +24,6 @@ from engine.telemetry.history import History
 from engine.telemetry.rates import as_rate_series
 from engine.telemetry.records import LogRecord, MetricPoint
 
-__all__ = [
-    "MIN_DETECTABLE_STEPS",
-    "BacktestFleet",
-    "BacktestIncident",
-    "BacktestSuspect",
-    "CountedLogLine",
-    "detect_incidents",
-    "merge_recurrences",
-]
-
 MIN_DETECTABLE_STEPS = BASELINE_DELAY_STEPS
 """An anomaly that lasts fewer samples than this cannot be distinguished from noise."""
 SETTLE_S, SETTLE_STEPS = 300.0, 5

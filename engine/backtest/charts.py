@@ -10,8 +10,6 @@ from engine.backtest.fleet_history import CALLEE_MARK, FAILURES_OF, FleetHistory
 from engine.backtest.suspects import RESOURCES
 from engine.telemetry.promql.model import CLIENT_LATENCY, ERRORS, LATENCY, REQUESTS
 
-__all__ = ["Chart", "ChartLine", "incident_charts", "overview_charts"]
-
 MAX_POINTS = 480
 """Maximum number of points in a line. Longer series are reduced, keeping the extremes."""
 MAX_LINES, MAX_CHARTS = 3, 3

@@ -9,8 +9,6 @@ from engine.backtest.analysis import BacktestIncident
 from engine.backtest.past_alerts import PastAlert
 from engine.telemetry.context import ChangeEvent
 
-__all__ = ["ComparedIncident", "UnmatchedAlert", "match_with_alerts", "unmatched_alerts"]
-
 MATCH_TOLERANCE_S = 900.0
 """An alert that starts within this time of an incident is matched to it, because alerts fire only after a delay of some minutes."""
 

@@ -15,8 +15,6 @@ from engine.backtest.symptoms import WEEK_S, typical
 from engine.backtest.wording import format_duration, format_value
 from engine.telemetry.promql.model import MEMORY, REQUESTS
 
-__all__ = ["explain_failure"]
-
 MIN_LEAK_S, LEAK_FACTOR, MAX_JUMP_SHARE = 1_800.0, 1.5, 0.75
 """A leak lasts this long, raises memory use by this factor, and has no jump of this share of the rise."""
 MIN_TRANSACTION_S = 120.0

@@ -7,12 +7,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from engine.backtest.fleet_history import release_event
-from engine.backtest.past_alerts import STARTED
 from engine.backtest.query_plan import TimeChunk
 from engine.backtest.responses import PrometheusSeries
 from engine.backtest.workload_history import SCALED
 from engine.checks.model import CheckFinding, FindingSeverity
 from engine.telemetry.context import ChangeEvent
+from engine.telemetry.platform_history import STARTED
 from engine.telemetry.promql.answers import Sample, number
 from engine.telemetry.promql.exporters.base import ExporterChecks
 from engine.telemetry.promql.model import PastFinding

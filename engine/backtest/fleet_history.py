@@ -12,21 +12,6 @@ from engine.backtest.responses import SampleGrid
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql.model import CLIENT_ERRORS, ERRORS, REQUESTS, PastFinding
 
-__all__ = [
-    "CALLEE_MARK",
-    "FAILURES_OF",
-    "NODE_LOST",
-    "ROLLOUT_S",
-    "FleetHistory",
-    "Samples",
-    "is_rollback",
-    "join_grids",
-    "merge_releases",
-    "merge_starts",
-    "previous_release",
-    "release_event",
-]
-
 Samples = NDArray[np.float32]
 """One value for each step of the period. Missing samples are NaN."""
 CALLEE_MARK = ".to."

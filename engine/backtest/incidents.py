@@ -57,8 +57,6 @@ from engine.checks.model import CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.core.quantities import pluralize
 
-__all__ = ["FoundIncidents", "find_incidents"]
-
 ONSET_S, ONSET_STEPS = 600.0, 3
 """Symptoms that start within the longer of these two belong to the same incident."""
 MIN_INDIRECT_S = 600.0

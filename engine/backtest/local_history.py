@@ -27,8 +27,6 @@ from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES, LogFormat, LogRe
 from engine.telemetry.platform_history import PAST_EVENTS, PAST_LOGS, ContainerEventHistory
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["read_container_events", "read_journal", "read_log"]
-
 MAX_LOG_BYTES = 256 << 20
 """Maximum uncompressed bytes read per log: about two million lines, or two minutes of work.
 

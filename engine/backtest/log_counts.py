@@ -11,8 +11,6 @@ from engine.backtest.analysis import CountedLogLine
 from engine.telemetry.logs import PROBLEM_LEVELS, mask_failure
 from engine.telemetry.records import LogRecord
 
-__all__ = ["LogLineCounter", "is_rotated_file", "lines_between", "parse_line_time_s"]
-
 SLOT_S = 60
 """Width of the time bucket in which similar log lines are counted together."""
 MAX_COUNTERS = 1_000_000

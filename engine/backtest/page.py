@@ -17,8 +17,6 @@ from engine.incidents.postmortem import as_html
 from engine.incidents.postmortem.as_html import text
 from engine.incidents.postmortem.blocks import Block
 
-__all__ = ["IncidentCard", "Lane", "Mark", "ReportPage", "render_page"]
-
 WIDTH, HEIGHT = 1_000, 100
 MAX_TICKS = 8
 MAX_MARKS = 1_000

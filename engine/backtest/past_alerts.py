@@ -12,16 +12,6 @@ from engine.telemetry.promql.labels import ENVIRONMENT, NAMESPACE, SERVICE
 from engine.telemetry.promql.naming import first_value
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = [
-    "STARTED",
-    "Firing",
-    "PastAlert",
-    "alerts_of",
-    "left_out_alerts",
-    "parse_firings",
-    "starts_of",
-]
-
 IGNORED_SEVERITIES = frozenset({"info", "none", "debug"})
 """Severities of alerts that do not indicate a failure, such as a dead man's switch."""
 MAX_FLAP_GAP_S = 600.0

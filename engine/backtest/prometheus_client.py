@@ -37,7 +37,6 @@ from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, requi
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql.answers import (
-    TOO_LARGE_STATUSES,
     QueryRejectedError,
     QueryTooLargeError,
     error_message_in,
@@ -48,8 +47,6 @@ from engine.telemetry.promql.inventory import Inventory, NotPrometheusError, lis
 from engine.telemetry.promql.model import LeftOut, PastFinding
 from engine.telemetry.promql.naming import ServiceNamer
 from engine.telemetry.promql.reading import ServerReading, read_server, telling_metrics
-
-__all__ = ["TOO_LARGE_STATUSES", "DownloadedHistory", "download_history"]
 
 MIN_PAUSE_S = 0.2
 """Minimum pause between queries, for at most five per second.

@@ -15,15 +15,6 @@ from engine.core.types import RiskLevel
 from engine.platforms.discovered import kind_of
 from engine.telemetry.context import ChangeEvent
 
-__all__ = [
-    "MIN_SUSPECT_PERCENT",
-    "NO_IMPACT_PROPOSAL",
-    "RESTART",
-    "BacktestProposal",
-    "looks_stateful",
-    "propose_fix",
-]
-
 RESTART, ROLL_BACK = "restart-service", "roll-back"
 FAILURE_EVIDENCE = frozenset(
     {

@@ -12,18 +12,6 @@ from engine.telemetry.promql.reading import ServerReading
 from engine.telemetry.promql.series import SeriesQuery, Subject
 from engine.telemetry.promql.syntax import WINDOW, selector, window
 
-__all__ = [
-    "ALERTS",
-    "STARTS",
-    "BacktestQuery",
-    "QueryPlan",
-    "TimeChunk",
-    "calls_queries",
-    "plan_backtest",
-    "sample_count_query",
-    "split_in_half",
-]
-
 MAX_SERIES = 1_000
 """The applications' other metrics are added only up to this number of series."""
 MAX_TOTAL_SAMPLES = 45_000_000

@@ -22,7 +22,7 @@ from engine.backtest.comparison import (
 )
 from engine.backtest.fleet_history import NODE_LOST, is_rollback
 from engine.backtest.page import IncidentCard, Lane, Mark, ReportPage, render_page
-from engine.backtest.past_alerts import STARTED, PastAlert
+from engine.backtest.past_alerts import PastAlert
 from engine.backtest.proposals import (
     MIN_SUSPECT_PERCENT,
     NO_IMPACT_PROPOSAL,
@@ -53,15 +53,7 @@ from engine.incidents.postmortem.blocks import (
 )
 from engine.incidents.postmortem.escaping import escape_markdown
 from engine.telemetry.context import ChangeEvent
-
-__all__ = [
-    "BacktestDataBasis",
-    "BacktestReport",
-    "as_json",
-    "headline",
-    "render_html",
-    "render_markdown",
-]
+from engine.telemetry.platform_history import STARTED
 
 MAX_TABLE_ROWS = 200
 """Maximum number of rows in a table. The JSON report has all rows."""

@@ -16,8 +16,6 @@ from engine.backtest.responses import PrometheusSeries, named_series, series_in
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
 
-__all__ = ["IN_HALVES", "LEFT_OUT", "PrometheusResponseCache"]
-
 IN_HALVES, LEFT_OUT = b"halves", b"nothing"
 """Markers stored instead of a response: the time chunk was split in half, or the server could not answer it."""
 MAX_RESPONSE_BYTES = 64 << 20

@@ -12,22 +12,9 @@ from engine.backtest.query_plan import BacktestQuery, TimeChunk
 from engine.core.io import bounded_json
 from engine.telemetry.promql.answers import (
     MAX_JSON_VALUES,
-    error_message_in,
-    names_in,
     number,
     plain_labels,
 )
-
-__all__ = [
-    "MAX_JSON_VALUES",
-    "PrometheusSeries",
-    "SampleGrid",
-    "build_sample_grid",
-    "error_message_in",
-    "named_series",
-    "names_in",
-    "series_in",
-]
 
 MAX_NAME_LENGTH = 200
 

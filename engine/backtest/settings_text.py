@@ -17,17 +17,6 @@ from engine.platforms.discovered import kind_of
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql.model import MEMORY, PastFinding
 
-__all__ = [
-    "SuggestedFleet",
-    "SuggestedLimit",
-    "achieved_slo_permille",
-    "harmless_restarts",
-    "limit_of",
-    "memory_limits",
-    "noisy_metrics",
-    "settings_text",
-]
-
 SLO_TARGETS_PERMILLE = (999, 995, 990, 980, 950, 900)
 """Candidate availability targets, in per mille of requests."""
 

@@ -2,8 +2,6 @@
 
 import msgspec
 
-__all__ = ["SourceCoverage"]
-
 
 class SourceCoverage(msgspec.Struct, frozen=True):
     """How far back the data of one source goes."""

@@ -26,19 +26,6 @@ from engine.core.quantities import pluralize
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.promql.model import PastFinding
 
-__all__ = [
-    "DIRECT_EVIDENCE",
-    "MIN_POINTS",
-    "OUTAGE_CHECKS",
-    "RELEASE_POINTS",
-    "RESOURCES",
-    "Clue",
-    "SuspectRanking",
-    "rank_suspects",
-    "restarts_of",
-    "subject_of",
-]
-
 CRITICAL_POINTS, WARNING_POINTS, RELEASE_POINTS, SILENCE_POINTS = 6.0, 3.0, 4.0, 5.0
 SHARED_POINTS, NODE_POINTS = 4.0, 8.0
 CALL_POINTS, RESTART_POINTS, RESOURCE_POINTS, LOG_POINTS = 2.5, 2.0, 1.5, 2.0

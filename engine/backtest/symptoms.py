@@ -27,16 +27,6 @@ from engine.backtest.fleet_history import (
 )
 from engine.telemetry.promql.model import CLIENT_LATENCY, LATENCY, REQUESTS
 
-__all__ = [
-    "Symptom",
-    "SymptomKind",
-    "find_routines",
-    "find_symptoms",
-    "is_judged",
-    "split_routine",
-    "typical",
-]
-
 DAY_S, WEEK_S = 86_400, 604_800
 MAX_BASELINE_AGE_STEPS = 180
 """The baseline is recomputed from the preceding day at least this often."""

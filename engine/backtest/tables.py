@@ -21,8 +21,6 @@ from engine.core.io import bounded_json
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["ImportedReleases", "changes_in", "pages_in", "text_of"]
-
 BEGAN = (
     "created_at", "created_on", "created", "started_at", "started_on", "start_time", "start", "began", "opened_at",
     "opened", "triggered_at", "triggered_on", "triggered", "deployed_at", "deployed_on", "deployed", "released_at",

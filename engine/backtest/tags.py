@@ -6,8 +6,6 @@ from collections.abc import Iterable
 from engine.telemetry.context import ChangeEvent
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["releases_in"]
-
 _SERVICE_PREFIX = re.compile(r"(.+?)[-_/@]v?\d.*", re.ASCII)
 """Extracts the service from tags such as ``payments-v1.2``, ``payments/1.2`` and ``payments@1.2``."""
 

@@ -6,15 +6,6 @@ from engine.backtest.symptoms import Symptom, SymptomKind
 from engine.core.quantities import format_time_span
 from engine.telemetry.promql.model import ERRORS
 
-__all__ = [
-    "as_sentence",
-    "describe_symptom",
-    "format_duration",
-    "format_offset",
-    "format_value",
-    "join_names",
-]
-
 MAX_NAMES = 3
 
 

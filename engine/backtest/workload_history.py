@@ -15,8 +15,6 @@ from engine.telemetry.promql.exporters.hosts import NodeChecks, machine_names
 from engine.telemetry.promql.naming import short_host
 from engine.telemetry.promql.syntax import WINDOW, tagged
 
-__all__ = ["RESTARTED", "SCALED", "LostNodeChecks", "workload_events_query"]
-
 RESTARTED, SCALED = "restarted", "scaled"
 """The signals of ``workload_events_query``."""
 _PODS = all_of(lambda it: it.placement_metrics)

@@ -22,8 +22,6 @@ from engine.stream.link import EngineUnavailable, describe_connection_error
 from engine.stream.remote import NotAdmitted, RemoteEngine, WrongEngine, find_remote_engine
 from engine.stream.saved_engines import SavedEngine, SavedEngines, is_name
 
-__all__ = ["accept", "forget"]
-
 TIMEOUT_S = 90.0
 """Time to wait for a new key to take effect. An epoch ends about 130 to 190 batches after the command."""
 POLL_INTERVAL_S = 1.0

@@ -16,8 +16,6 @@ from engine.core.process.exit_record import recording_exit
 from engine.server.actuator.actuator_process import RemoteActuatorAddresses, run_actuator
 from engine.stream import local_instances
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_required_data_dir(parser)

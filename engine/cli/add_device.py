@@ -47,8 +47,6 @@ from engine.stream.devices import (
 from engine.stream.remote import RemoteEngine
 from engine.stream.saved_engines import NAME_RULE, is_name
 
-__all__ = ["add_arguments", "choose_device_name", "qr_code", "run"]
-
 TIMEOUT_S = 90.0
 POLL_INTERVAL_S = 0.5
 CLOSE_TIMEOUT_S = 3.0

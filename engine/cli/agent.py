@@ -18,8 +18,6 @@ from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.types import AgentId, AgentRole, AuthorId
 
-__all__ = ["agent_id", "run"]
-
 
 def agent_id(text: str) -> AgentId:
     """Parse an agent ID. The ID is also used in directory names and bus subjects.

@@ -8,8 +8,6 @@ from engine.core.installation import COMMAND
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.rights import without_rights
 
-__all__ = ["print_permission_cleanup"]
-
 
 def print_permission_cleanup(config: Path) -> None:
     """Print the commands that remove this program's permissions from a Kubernetes cluster.

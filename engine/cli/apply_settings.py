@@ -10,8 +10,6 @@ from engine.config.loader import read_settings
 from engine.core.paths import DataPaths
 from engine.server.agent.agent_replacement import MAIN
 
-__all__ = ["apply_fleet_if_changed", "run_set_command"]
-
 
 def apply_fleet_if_changed(config: Path, paths: DataPaths) -> None:
     """Apply the settings file ``config`` to the running instance if it changes services or telemetry."""

@@ -33,7 +33,6 @@ if TYPE_CHECKING:
 
     More = Callable[[LlmRequest], LlmRequest]
 
-__all__ = ["add_arguments", "run"]
 
 PIPED_WIDTH = 100
 MAX_NAMED_INCIDENTS = 5

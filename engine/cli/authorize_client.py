@@ -20,8 +20,6 @@ from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId, ClientAuthorized, ClientScope, CommandId, OperatorRole
 from engine.stream.saved_engines import NAME_RULE, is_name
 
-__all__ = ["add_arguments", "run"]
-
 TIMEOUT_S = 90.0
 
 

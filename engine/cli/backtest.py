@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from engine.telemetry.context import ChangeEvent
     from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["add_arguments", "run"]
 
 REPORT, SETTINGS = "hindsight.html", "hindsight.toml"
 FORMATS = {".html": "HTML", ".md": "Markdown", ".json": "JSON"}
@@ -199,7 +198,6 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     from engine.backtest.comparison import match_with_alerts, unmatched_alerts
     from engine.backtest.fleet_history import merge_releases, merge_starts
     from engine.backtest.incidents import find_incidents
-    from engine.backtest.past_alerts import STARTED
     from engine.backtest.prometheus_client import download_history
     from engine.backtest.query_plan import TimeChunk
     from engine.backtest.report import BacktestReport, headline
@@ -207,6 +205,7 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     from engine.cli.backtest_inputs import BacktestInputs, read_local_history
     from engine.incidents.postmortem.escaping import plain
     from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
+    from engine.telemetry.platform_history import STARTED
     from engine.telemetry.service_names import ServiceNames
 
     until_s = args.until // 1_000 if args.until else int(time.time())

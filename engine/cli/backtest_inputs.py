@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from engine.telemetry.context import ChangeEvent
     from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["BacktestInputs", "LocalHistory", "read_local_history"]
 
 MAX_TABLE_BYTES = 64 << 20
 

@@ -13,8 +13,6 @@ from engine.core.installation import COMMAND
 from engine.core.quantities import format_size
 from engine.server.data_dir.backup import back_up
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_optional_data_dir(parser)

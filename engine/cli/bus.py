@@ -10,8 +10,6 @@ from engine.consensus.bus.server import ServerMissing
 from engine.consensus.bus.subjects import name_in_subject
 from engine.core.paths import DataPaths
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_required_data_dir(parser)

@@ -12,8 +12,6 @@ from engine.core.types import AuthorId, OperatorRole
 from engine.server.nodes.bus_servers import BusServers
 from engine.stream.remote import RemoteEngine
 
-__all__ = ["add_bus_arguments", "allow_bus_server", "describe_bus_server", "run_bus"]
-
 
 def add_bus_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``node bus``."""

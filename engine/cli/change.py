@@ -38,8 +38,6 @@ from engine.summary.change_text import (
 from engine.summary.formatting import capitalize_first
 from engine.summary.names import labelled_change
 
-__all__ = ["add_list_arguments", "add_show_arguments", "as_json", "run"]
-
 DEFAULT_LIMIT = 50
 MIN_SUMMARY_WIDTH = 30
 PIPED_WIDTH = 10_000

@@ -20,8 +20,6 @@ from engine.stream.link import EngineUnavailable
 from engine.summary.change_text import undo_advice
 from engine.summary.formatting import capitalize_first
 
-__all__ = ["SUBMIT_TIMEOUT_S", "ChangeClient", "Progress"]
-
 POLL_INTERVAL_S = 1.0
 SUBMIT_TIMEOUT_S = 20.0
 RECONNECT_S = 30.0

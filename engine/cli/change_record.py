@@ -19,8 +19,6 @@ from engine.core.types import ChangeDeclared, ChangeKind, CommandId, ServiceName
 from engine.stream.changes import ShownChange
 from engine.summary.names import labelled_change
 
-__all__ = ["add_arguments", "run"]
-
 MAX_CHARS = {"NAME": 120, "--description": 300, "--author": 64}
 
 

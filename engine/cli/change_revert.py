@@ -16,8 +16,6 @@ from engine.cli import CommandError
 from engine.stream.changes import ShownChange
 from engine.summary.change_text import describe_owner, manual_undo, verdict_label
 
-__all__ = ["add_arguments", "prepare_revert"]
-
 MAX_TOKEN_BYTES = 4_096
 
 

@@ -13,8 +13,6 @@ from engine.incidents.views.undo_progress import UndoProgress, UndoStage
 from engine.stream.changes import ShownChange
 from engine.summary.change_text import describe_shown_change, is_from_git
 
-__all__ = ["add_arguments", "describe_result", "run"]
-
 DEFAULT_TIMEOUT_S = 300
 NOT_UNDONE = 4
 

@@ -31,8 +31,6 @@ from engine.summary.change_text import change_statement, undo_advice
 from engine.summary.formatting import capitalize_first
 from engine.summary.names import command_name
 
-__all__ = ["add_arguments", "run"]
-
 DEFAULT_TIMEOUT_S = 300
 DEFAULT_WAIT_S = 45
 EXIT_CODES: dict[str, int] = {

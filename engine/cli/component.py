@@ -18,22 +18,6 @@ from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
 from engine.stream import local_instances
 
-__all__ = [
-    "BUS",
-    "add_distributed_arguments",
-    "add_optional_data_dir",
-    "add_private_dir",
-    "add_required_data_dir",
-    "address",
-    "bus_servers",
-    "find_instance",
-    "paths_of",
-    "prioritize",
-    "private_dir_of",
-    "run_component",
-    "swarm_size",
-]
-
 BUS = "IC_BUS"
 """The environment variable that lists external bus servers, like ``--bus``."""
 _SERVER = re.compile(r"nats://[A-Za-z0-9.-]{1,253}:[0-9]{1,5}")

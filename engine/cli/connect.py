@@ -36,7 +36,6 @@ if TYPE_CHECKING:
     )
     from engine.platforms.discovery_options import DiscoveryOptions
 
-__all__ = ["add_arguments", "add_discovery_arguments", "add_to_settings", "discovery_scope", "run"]
 
 FILE = "incident-commander.toml"
 TOOLS = (*(it for it in ORCHESTRATORS if it != "aws"), "prometheus")

@@ -5,8 +5,6 @@ from pathlib import Path
 
 from engine.cli.connect import FILE
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(

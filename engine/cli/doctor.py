@@ -17,12 +17,9 @@ from pathlib import Path
 from engine.cli import CommandError
 from engine.cli.extras import ensure, install_command, missing, use_downloaded_aws
 from engine.cli.finding import DoctorFinding, DoctorStatus
-from engine.cli.program import INSTALLED
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, INSTALLED
 from engine.core.process import server_binaries
 from engine.incidents.postmortem.escaping import plain as one_line
-
-__all__ = ["DoctorFinding", "DoctorStatus", "add_arguments", "examine", "format_finding", "run"]
 
 COMMAND_TIMEOUT_S = 10
 """Time limit for ``--version``. It normally takes 30 ms; a machine this slow cannot run a fleet."""

@@ -9,8 +9,6 @@ from engine.core.paths import DataPaths
 from engine.incidents.postmortem.escaping import plain
 from engine.server.delivery.check_socket import read_report
 
-__all__ = ["database_rights"]
-
 
 def database_rights(paths: DataPaths) -> Iterator[DoctorFinding]:
     """Report for each SQL database on this machine whether a fix may end its sessions."""

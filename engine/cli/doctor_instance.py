@@ -14,12 +14,11 @@ from engine.cli.engine_state import read_state
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.installed_units import installed_units
 from engine.cli.node_report import node_findings
-from engine.cli.program import PACKAGE
 from engine.cli.redundancy_report import redundancy_findings
 from engine.cli.unit_paths import SYSTEM
 from engine.config.loader import settings_of
 from engine.core.codec import Malformed
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, PACKAGE
 from engine.core.paths import DataPaths
 from engine.core.process.exit_record import read_all_exits
 from engine.core.process.instance_lock import is_locked, lock_holder_pid
@@ -47,8 +46,6 @@ STATUSES = {
 }
 
 _INSTALLED_HINT = f"systemctl status --all '{PACKAGE}*'"
-
-__all__ = ["examine_absence", "examine_instance", "newest_data_dir"]
 
 
 def newest_data_dir() -> Path | None:

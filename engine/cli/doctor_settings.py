@@ -29,7 +29,7 @@ from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.user_commands import missing_interpreter
 from engine.remediation.resources.bindings import LocalBinding, in_cloud, on_aws, on_this_machine
 from engine.remediation.resources.parameter_reader import read_parameter
-from engine.remediation.resources.reader import read_service_state
+from engine.remediation.resources.sources import read_service_state
 from engine.remediation.user_actions import UserAction
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
 from engine.telemetry.log_rotation import current_file

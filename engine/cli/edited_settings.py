@@ -8,8 +8,6 @@ from engine.cli import CommandError
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import replace_toml
 
-__all__ = ["validate_settings_text", "write_settings_text"]
-
 
 def validate_settings_text(
     text: str, file: Path, read: Callable[[Path], object] | None = None

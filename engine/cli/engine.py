@@ -59,8 +59,6 @@ from engine.server.start import NOTIFIER, OPERATOR, DistributedSetup, run_engine
 from engine.stream import local_instances
 from engine.stream.remote_listener import request_remote_listener
 
-__all__ = ["add_arguments", "run"]
-
 DEFAULT_SIZE = 5
 PAGE_WAIT_S = 20.0
 KEY_BYTES = 32

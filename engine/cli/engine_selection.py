@@ -19,8 +19,6 @@ from engine.stream.remote import RemoteEngine, find_remote_engine
 from engine.stream.remote_queries import remote_arguments, remote_query_error
 from engine.stream.wire import ABOUT_QUERY, SignedCommand
 
-__all__ = ["add_connect", "add_engine_arguments", "remote_output", "run_remotely", "select_engine"]
-
 REMOTE_READ_TIMEOUT_S = 110.0
 """Timeout for a remote read-only command. It is slightly longer than the engine's own limit."""
 

@@ -10,8 +10,6 @@ from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
 
-__all__ = ["connected_link", "read_state"]
-
 TIMEOUT_S = 5.0
 
 

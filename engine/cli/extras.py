@@ -24,8 +24,7 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 from engine.cli import CommandError
-from engine.cli.program import INSTALLED, PACKAGE
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, INSTALLED, PACKAGE
 
 PIP_ENVIRONMENT = {
     "PIP_DISABLE_PIP_VERSION_CHECK": "1",
@@ -34,7 +33,6 @@ PIP_ENVIRONMENT = {
 }
 """Defaults for pip, which the user's environment overrides. Offline, pip would retry for a minute."""
 
-__all__ = ["ensure", "install_command", "installer", "missing"]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 PINS = REPOSITORY / "requirements"

@@ -16,8 +16,6 @@ from engine.remediation.actuator.socket_reply import refusal_reason
 from engine.stream.remote import NotAdmitted, RemoteEngine
 from engine.stream.wire import SignedCommand
 
-__all__ = ["enrol_first"]
-
 TIMEOUT_S = 300.0
 RETRY_S = 2.0
 

@@ -49,8 +49,6 @@ from engine.stream.remote import RemoteEngine
 from engine.telemetry.ignored_services import add_ignored_service
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["run"]
-
 TIMEOUT_S = 90.0
 NO_CHANGES = "no changes: these services are already monitored"
 DEFAULT_SETTINGS_FILE = "incident-commander.toml"

@@ -24,8 +24,6 @@ from engine.stream.remote import RemoteEngine
 from engine.stream.service_names import row_named
 from engine.stream.state import Health, ServiceRow
 
-__all__ = ["add_arguments", "run"]
-
 SAME, DIFFERENT, INCOMPLETE = 0, 1, 2
 """The exit codes, as those of ``diff``."""
 

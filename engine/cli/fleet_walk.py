@@ -19,8 +19,6 @@ from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.queries import HopQuery, QueryFailed
 from engine.walk.model import Step, StepResult, Walk
 
-__all__ = ["FleetWalker", "find_fleet_walker"]
-
 HOP_TIMEOUT_S = 30.0
 
 

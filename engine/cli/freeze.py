@@ -37,8 +37,6 @@ from engine.stream.state import NodeRole, ScreenState
 LOG_TIMEOUT_S = 5.0
 """Time limit for submitting to the log. It is short because the actuator has already complied."""
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_engine_arguments(parser)

@@ -22,8 +22,6 @@ from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AuthorId
 
-__all__ = ["Confirmations", "newest_constitution", "print_confirmations"]
-
 CONFIRM_TIMEOUT_S = 5.0
 REPEAT_EVERY_S = 0.25
 

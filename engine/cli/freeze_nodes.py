@@ -34,8 +34,6 @@ from engine.remediation.actuator.journal import ActionJournal
 from engine.server.nodes.membership import NodeCredentials
 from engine.stream.commands import Operator
 
-__all__ = ["NodeFreeze", "freeze_from_node"]
-
 CONNECT_TIMEOUT_S = 15.0
 """Time limit for connecting to the bus. Each unreachable server uses up to five seconds of it."""
 

@@ -8,8 +8,6 @@ from engine.server.external_monitor.standby_messages import outage_title
 from engine.server.nodes.standby_registry import RecordedOutage, read_outages
 from engine.stream.past_incidents import PastIncident
 
-__all__ = ["describe_outage", "outage_rows"]
-
 
 def outage_rows(ledger: Path) -> list[PastIncident]:
     """Return the recorded outages of the engine's host as rows of the incident list, oldest first."""

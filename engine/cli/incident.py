@@ -36,16 +36,6 @@ if TYPE_CHECKING:
     from engine.incidents.postmortem.history import IncidentHistory
     from engine.incidents.postmortem.model import Postmortem
 
-__all__ = [
-    "WIDEST",
-    "add_arguments",
-    "add_incident_arguments",
-    "add_ledger_arguments",
-    "default_data_dir",
-    "find_incident_key",
-    "run",
-    "terminal_width",
-]
 
 STDOUT = "-"
 MAX_TEMPLATE_BYTES = 1 << 20

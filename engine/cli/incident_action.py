@@ -24,8 +24,6 @@ from engine.incidents.postmortem.escaping import plain
 from engine.stream.queries import OfferedAction
 from engine.summary.requested_plans import RequestProgress, RequestStage
 
-__all__ = ["add_arguments", "request_action", "run"]
-
 DEFAULT_TIMEOUT_S = 300
 NOT_DONE = 4
 _UNFINISHED = (RequestStage.WAITING, RequestStage.CHECKING)

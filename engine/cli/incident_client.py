@@ -10,8 +10,6 @@ from engine.consensus.cluster.operator_requests import IncidentStatusRequest
 from engine.core.types import IncidentClosedManually, ManualResolution
 from engine.incidents.control_status import ControlStatus, OpenIncident
 
-__all__ = ["IncidentClient", "find_open_incident"]
-
 
 class IncidentClient:
     """Reads the open incidents from an engine, and submits an operator's commands about them."""

@@ -21,15 +21,6 @@ from engine.core.types import (
 from engine.incidents.postmortem.escaping import plain
 from engine.stream.mutes import kind_and_name, subject_of
 
-__all__ = [
-    "add_declare_arguments",
-    "add_false_alarm_arguments",
-    "add_note_arguments",
-    "add_resolve_arguments",
-    "add_severity_arguments",
-    "run",
-]
-
 DEFAULT_SEVERITY = 2
 MAX_NAMED = 12
 POLL_INTERVAL_S, MAX_POLLS = 1.0, 5

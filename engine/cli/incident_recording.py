@@ -4,9 +4,9 @@ import argparse
 import time
 from pathlib import Path
 
+from engine import VERSION
 from engine.cli import CommandError
 from engine.cli.incident import default_data_dir, find_incident_key
-from engine.cli.program import VERSION
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 

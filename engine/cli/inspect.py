@@ -15,7 +15,6 @@ from engine.core.aws.secret_store import AWS_SECRETS
 if TYPE_CHECKING:
     from engine.server.inspection import Inspection
 
-__all__ = ["add_arguments", "run"]
 
 COULD_NOT_RUN = 3
 """The exit code for an unknown result. Codes 1 and 2 would claim a warning or a critical problem."""

@@ -15,8 +15,6 @@ from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.platforms.discovered import DiscoveredEntryPoint, DiscoveredService
 from engine.platforms.discovery_options import KubeContext
 
-__all__ = ["check_installable", "install_engine", "probe_for_target", "uninstall_engine"]
-
 
 def check_installable(
     config: Path, services: Sequence[DiscoveredService], context: KubeContext | None, image: str

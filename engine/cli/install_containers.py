@@ -28,8 +28,6 @@ from engine.platforms.discovered import DiscoveredService
 from engine.platforms.discovery_options import KubeContext
 from engine.server.agent.agent_replacement import MAIN
 
-__all__ = ["check_image", "host_view_for", "install_in_cluster", "install_with_compose", "remove"]
-
 UNIX = "unix://"
 TIMEOUT_S = 1_800
 """Time limit for one tool call. It allows for building an image or pulling it over a slow link."""

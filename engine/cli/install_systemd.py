@@ -23,7 +23,6 @@ from engine.cli.installed_units import (
 )
 from engine.cli.instance_config import data_dir_for
 from engine.cli.launch import PROGRESS_INTERVAL_S, starting_line, still_starting_line
-from engine.cli.program import PACKAGE
 from engine.cli.prompts import TerminalPrompter
 from engine.cli.redacted_output import reveal
 from engine.cli.unit_files import (
@@ -40,7 +39,7 @@ from engine.cli.unit_files import (
 )
 from engine.cli.unit_paths import SYSTEM, engine_unit_path, node_unit_path, user_unit_dir
 from engine.config.loader import read_settings
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, PACKAGE
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.paths import DataPaths
 from engine.migrations.units import with_isolation, with_oom_directives
@@ -51,17 +50,6 @@ from engine.server.data_dir.ownership import reclaim_ownership, require_no_linke
 from engine.server.isolation.accounts import remove_process_users, user_name
 from engine.stream import local_instances
 from engine.web.address import read_web_address
-
-__all__ = [
-    "BOOTED",
-    "install_node",
-    "install_units",
-    "node_unit_path",
-    "remove",
-    "restart_units",
-    "uninstall_node",
-    "unit_text",
-]
 
 BOOTED = Path("/run/systemd/system")
 """This directory exists if the machine was booted with systemd. See sd_booted(3)."""

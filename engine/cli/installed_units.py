@@ -4,8 +4,8 @@ import shlex
 from pathlib import Path
 from typing import NamedTuple
 
-from engine.cli.program import PACKAGE
 from engine.cli.unit_paths import SYSTEM
+from engine.core.installation import PACKAGE
 from engine.core.paths import DataPaths
 from engine.migrations.units import with_current_arguments
 

@@ -17,14 +17,6 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 
-__all__ = [
-    "ActiveConfig",
-    "PendingSettings",
-    "data_dir_for",
-    "pending_settings",
-    "read_active_config",
-]
-
 
 def data_dir_for(config: Path) -> Path:
     """Return the default data directory for ``config``. It is the same at every start."""

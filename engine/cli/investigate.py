@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from engine.stream.past_incidents import PastIncident
     from engine.stream.remote import RemoteEngine
 
-__all__ = ["add_arguments", "request_in_background", "run"]
 
 NO_REPORT = 4
 """The exit code if no model gave a report that passed the checks."""

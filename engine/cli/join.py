@@ -25,8 +25,6 @@ from engine.server.nodes.join_token_text import is_token
 from engine.server.nodes.membership import BUS_NEEDS_PERMISSION, NodeCredentials
 from engine.stream.invitation import MAX_LENGTH, address_of
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(

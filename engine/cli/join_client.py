@@ -36,8 +36,6 @@ from engine.stream.link import ANOTHER_ENGINE, EngineUnavailable
 from engine.stream.remote import NotAdmitted, RemoteEngine
 from engine.stream.wire import MAX_COMMAND_BYTES, SignedCommand
 
-__all__ = ["DEFAULT_TIMEOUT_S", "JoinClient", "JoinCredential", "services_in_file"]
-
 DEFAULT_TIMEOUT_S = 600
 RETRY_S = 1.0
 MAX_REFUSALS = 5

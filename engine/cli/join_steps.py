@@ -38,8 +38,6 @@ from engine.stream.saved_engines import NAME_RULE, SavedEngine, is_name
 if TYPE_CHECKING:
     from engine.config.discovery.scan import ScanResult
 
-__all__ = ["finish_joining", "join_swarm", "rescan_services", "services_in_file"]
-
 
 def join_swarm(word: str, args: argparse.Namespace) -> NodeCredentials:
     """Join this machine to a swarm as a node. ``word`` is the pasted invitation or join token.

@@ -11,7 +11,6 @@ from engine.cli.engine_selection import add_engine_arguments
 from engine.cli.node_add import describe_mode
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
-from engine.cli.program import PACKAGE
 from engine.cli.remote_address import resolve_remote_address
 from engine.cli.revocation import local_time
 from engine.cli.submit import (
@@ -23,7 +22,7 @@ from engine.cli.submit import (
 )
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, PACKAGE
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import (
@@ -39,8 +38,6 @@ from engine.server.nodes.join_token_text import token_text
 from engine.stream.invitation import OperatorInvitation
 from engine.stream.remote import RemoteEngine
 from engine.stream.saved_engines import NAME_RULE, is_name
-
-__all__ = ["add_token_arguments", "run_token"]
 
 TIMEOUT_S = 90.0
 MIN_LIFETIME_S, MAX_LIFETIME_S = 60, 90 * 86_400

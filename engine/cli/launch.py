@@ -32,8 +32,6 @@ from engine.core.types import Policy
 from engine.server.agent.agent_replacement import MAIN
 from engine.stream import local_instances
 
-__all__ = ["apply_fleet_if_changed", "launch_engine"]
-
 LEAVE_RUNNING = 3
 """The console's exit code when the user closes it but wants the engine to keep running."""
 PROGRESS_INTERVAL_S = 20.0

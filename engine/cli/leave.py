@@ -10,8 +10,6 @@ from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.server.nodes.directories import local_node_dirs
 from engine.server.nodes.membership import NodeCredentials
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(

@@ -22,8 +22,6 @@ from engine.incidents.runbooks.keyword_search import index_path
 from engine.notify.secrets import Secrets, used_secrets
 from engine.stream.local_instances import registered
 
-__all__ = ["instance_files", "may_exist", "secret_copies", "shared_directories"]
-
 
 def instance_files(paths: DataPaths) -> list[Path]:
     """Return the files that belong only to the given instance but are outside its data directory."""

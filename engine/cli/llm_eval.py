@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from engine.assistant.investigations.measurement import CaseResult, PreparedCase
     from engine.llm.investigation.record import Investigation
 
-__all__ = ["add_arguments", "run"]
 
 MAX_REPEATS = 20
 PIPED_WIDTH = 120

@@ -21,8 +21,6 @@ from engine.llm.routing_estimate import FALSE_REJECTION_RATE, Studies, strongest
 from engine.llm.routing_estimate import report as report_of
 from engine.stream.local_instances import live_instances
 
-__all__ = ["add_arguments", "run"]
-
 _TITLES = (
     "task",
     "model",

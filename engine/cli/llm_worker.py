@@ -6,8 +6,6 @@ from engine.cli.component import add_private_dir, add_required_data_dir, run_com
 from engine.core.paths import DataPaths
 from engine.llm.process import run_llm_worker
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_required_data_dir(parser)

@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from engine.llm.mcp.settings import ExternalMcpServerConfig
     from engine.stream.past_incidents import PastIncident
 
-__all__ = ["run"]
-
 
 def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``serve mcp``."""
@@ -129,8 +127,8 @@ def _ledger(args: argparse.Namespace) -> Path:
 
 
 def _serve(args: argparse.Namespace) -> int:
+    from engine import VERSION
     from engine.assistant.mcp_tools.toolbox import InstanceToolbox
-    from engine.cli.program import VERSION
     from engine.llm.mcp.messages import MAX_BYTES
     from engine.llm.mcp.server import BlockingToolbox, McpServer
 

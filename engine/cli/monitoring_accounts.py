@@ -46,8 +46,6 @@ from engine.host.processes import proc_text
 from engine.platforms.discovered import DiscoveredService
 from engine.platforms.registry import binding_type
 
-__all__ = ["offer_accounts", "offer_monitoring_accounts"]
-
 GUIDE = "docs/how-to/datastores.md"
 
 

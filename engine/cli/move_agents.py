@@ -23,10 +23,9 @@ from engine.core.types import (
 )
 from engine.host.cpu_time import cpu_seconds
 from engine.server.nodes.agent_placement import ENGINE_HOST, plan_agent_moves
-from engine.server.nodes.engine_reporter import ENGINE, reporting_key
+from engine.server.nodes.engine_reporter import reporting_key
 from engine.server.nodes.enrolment import hosted_at, reported_cpu_s, set_hosted_agents
-
-__all__ = ["move_agents", "spread_agents"]
+from engine.server.nodes.reports import ENGINE
 
 
 async def spread_agents(paths: DataPaths) -> None:

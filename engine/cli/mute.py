@@ -26,8 +26,6 @@ from engine.stream.remote import RemoteEngine
 from engine.stream.service_names import row_named
 from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 
-__all__ = ["add_accept_arguments", "add_arguments", "add_unmute_arguments", "run"]
-
 
 def _duration_s(text: str) -> int:
     found = parse_duration_argument(text)

@@ -43,8 +43,6 @@ from engine.stream.remote import RemoteEngine
 from engine.stream.saved_engines import NAME_RULE, is_name
 from engine.stream.state import ScreenState
 
-__all__ = ["add_arguments", "run"]
-
 ENGINE = "engine"
 
 INVITATION_TTL_MS = 3_600_000

@@ -12,7 +12,6 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.bus_servers import allow_bus_server
 from engine.cli.operator_client import POLL_INTERVAL_S, OperatorClient
-from engine.cli.program import PACKAGE
 from engine.cli.remote_address import resolve_remote_address
 from engine.cli.submit import (
     fetch_config_status,
@@ -26,7 +25,7 @@ from engine.consensus.cluster.fleet_changes import differences, with_node_action
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.codec import Malformed
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, PACKAGE
 from engine.core.paths import DataPaths
 from engine.core.rejections import Rejection, is_rejection
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
@@ -48,8 +47,6 @@ from engine.server.nodes.join_protocol import (
     read_request,
 )
 from engine.stream.invitation import OperatorInvitation
-
-__all__ = ["add_node", "describe_mode"]
 
 INVITATION_TTL_MS = 3_600_000
 TIMEOUT_S = 90.0

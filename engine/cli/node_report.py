@@ -8,8 +8,6 @@ from engine.core.installation import COMMAND
 from engine.core.quantities import format_time_span
 from engine.stream.state import NodeRole, NodeRow, ScreenState
 
-__all__ = ["move_warnings", "node_findings", "node_table", "paging_finding"]
-
 ENGINE = "engine"
 HEADINGS = ("NODE", "ROLE", "LAST CONTACT", "VERSION", "FROZEN", "BUS SERVER", "SERVICES")
 RECENT_MS = 10_000

@@ -15,8 +15,6 @@ from engine.stream.remote import RemoteEngine
 if TYPE_CHECKING:
     from engine.server.nodes.engine_link import EngineLink
 
-__all__ = ["local_node_links", "select_engine_or_node"]
-
 
 def select_engine_or_node(args: argparse.Namespace) -> DataPaths | RemoteEngine:
     """Return what ``select_engine`` returns, or else this node's link to its engine.

@@ -16,8 +16,6 @@ from engine.server.nodes.query_protocol import FleetStatusRequest, PrintedStatus
 from engine.stream.link import EngineUnavailable
 from engine.stream.state import ScreenState
 
-__all__ = ["node_status"]
-
 TIMEOUT_S = 5.0
 
 

@@ -7,8 +7,6 @@ from engine.cli.component import add_private_dir, add_required_data_dir, priorit
 from engine.core.paths import DataPaths
 from engine.server.notifier.notifier_process import run_notifier, until_replaced
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_required_data_dir(parser)

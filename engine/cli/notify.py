@@ -53,8 +53,6 @@ from engine.web.key import load_or_create_link_key
 from engine.web.link_revocations import LinkRevocations
 from engine.web.links import ALL, MAX_PERSON_LENGTH, PageLinkSigner
 
-__all__ = ["run"]
-
 TIMEOUT_S = 30.0
 DAY_MS = 86_400_000
 

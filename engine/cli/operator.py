@@ -18,7 +18,6 @@ from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.extras import remote_install_hint
 from engine.cli.first_operator import enrol_first
 from engine.cli.operator_client import OperatorClient, run_engine_request
-from engine.cli.program import PACKAGE
 from engine.cli.remote_address import resolve_remote_address
 from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
 from engine.cli.submit import (
@@ -31,7 +30,7 @@ from engine.cli.submit import (
 )
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, PACKAGE
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import (
@@ -46,8 +45,6 @@ from engine.stream.commands import fingerprint
 from engine.stream.invitation import TUNNEL_VARIABLE, OperatorInvitation
 from engine.stream.remote import RemoteEngine
 from engine.stream.saved_engines import NAME_RULE, is_name
-
-__all__ = ["add_arguments", "run"]
 
 INVITATION_TTL_MS = 3_600_000
 """An unused invitation expires after this time."""

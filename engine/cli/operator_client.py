@@ -21,8 +21,6 @@ from engine.stream.link import EngineUnavailable
 from engine.stream.remote import NotAdmitted, RemoteEngine
 from engine.stream.wire import ABOUT_REQUEST, SignedCommand
 
-__all__ = ["POLL_INTERVAL_S", "RESUBMIT_AFTER_S", "OperatorClient", "run_engine_request"]
-
 POLL_INTERVAL_S = 0.25
 _CONTROL_ESCAPES = re.compile(r"\\(?:[bfr]|u00(?:[01]\w|7f|[89]\w))|(\\.)", re.IGNORECASE)
 """Matches a JSON-escaped terminal control character. Group 1 matches any other escape."""

@@ -11,15 +11,6 @@ from engine.host.processes import proc_path
 from engine.integrations.docker.inventory import OWN_LABEL
 from engine.platforms.tool_query import ToolQueryError, query_tool
 
-__all__ = [
-    "DOCKER_RUN_OPTIONS",
-    "NO_CONTAINER",
-    "HostView",
-    "current_host_view",
-    "host_view_of",
-    "own_container_id",
-]
-
 MOUNTS = Path(proc_path("self", "mountinfo"))
 _OWN_ID = re.compile(r"/([0-9a-f]{64})/(?:userdata/)?hostname /etc/hostname ")
 """Finds the container ID in the /etc/hostname mount, which Docker and Podman add even with the host's name."""

@@ -18,8 +18,6 @@ from engine.core.codec import Malformed
 from engine.core.quantities import parse_duration_s
 from engine.core.types import MAX_TEXT, CommandId, MaintenanceEnded, MaintenanceStarted, ServiceName
 
-__all__ = ["run"]
-
 MAX_DURATION_S = 30 * 86_400
 TIMEOUT_S = 20.0
 

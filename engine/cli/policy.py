@@ -43,8 +43,6 @@ from engine.core.paths import DataPaths
 from engine.core.types import OperatorRole, RiskLevel
 from engine.stream.remote import RemoteEngine
 
-__all__ = ["PolicyChangeRequest", "run"]
-
 TIMEOUT_S = 90.0
 """Default timeout. Ending an epoch takes about 130 to 190 batches, which is seconds on an idle machine."""
 PROGRESS_INTERVAL_S = 2.0

@@ -2,18 +2,7 @@
 
 import sys
 
-from engine import VERSION
-from engine.core.installation import COMMAND, INSTALLED, PACKAGE
-
-__all__ = [
-    "INSTALLED",
-    "NAME",
-    "PACKAGE",
-    "VERSION",
-    "is_portable",
-    "platform_error",
-    "use_utf8_output",
-]
+from engine.core.installation import COMMAND
 
 NAME = COMMAND
 PORTABLE_COMMANDS = frozenset(

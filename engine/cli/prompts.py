@@ -3,8 +3,6 @@
 import sys
 from collections.abc import Sequence
 
-__all__ = ["TerminalPrompter"]
-
 
 class TerminalPrompter:
     """Prompts the user, unless there is no terminal or ``take_defaults`` is set."""

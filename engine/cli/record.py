@@ -15,8 +15,6 @@ from engine.stream.local_instances import EngineLocator
 from engine.telemetry.buffer import buffer_time_range
 from engine.telemetry.recorder import export_recording
 
-__all__ = ["add_arguments", "parse_timestamp", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(

@@ -17,8 +17,6 @@ from engine.server.nodes.standby_registry import StandbyRegistry
 from engine.server.views.notifier_client import notify_settings_of
 from engine.stream.state import Health, NodeRole, ScreenState
 
-__all__ = ["layout_of", "redundancy_findings"]
-
 CONNECT_TIMEOUT_S = 2.0
 SPREAD = f"{COMMAND} node spread"
 

@@ -5,8 +5,8 @@ import time
 
 from engine.cli import CommandError
 from engine.cli.operator_client import POLL_INTERVAL_S
-from engine.cli.program import PACKAGE
 from engine.consensus.bus.remote import read_remote_bus
+from engine.core.installation import PACKAGE
 from engine.core.net.certificates import fingerprint_of
 from engine.core.net.local_addresses import own_addresses
 from engine.core.paths import DataPaths
@@ -17,8 +17,6 @@ from engine.stream.remote_listener import (
     read_remote_listener_status,
     request_remote_listener,
 )
-
-__all__ = ["resolve_remote_address"]
 
 OPEN_TIMEOUT_S = 5.0
 PORT = 8700

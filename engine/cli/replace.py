@@ -34,8 +34,6 @@ from engine.core.signing import Ed25519Signer
 from engine.core.types import AgentId
 from engine.stream.commands import fingerprint
 
-__all__ = ["TIMEOUT_S", "AgentReplacementRequest", "SuccessorMonitor", "replace_agent"]
-
 TIMEOUT_S = 90.0
 """Default timeout. Ending an epoch takes about 130 to 190 batches, which is seconds on an idle machine."""
 MAX_WAIT_S = 1_800.0

@@ -20,7 +20,6 @@ from engine.stream.labels import status_label
 if TYPE_CHECKING:
     from engine.incidents.views.report import ActualOutcome, IncidentReportRow, PlanAccuracy
 
-__all__ = ["add_arguments", "run"]
 
 DAY_S = UNITS_S["d"]
 _SPECIAL = re.compile(r"([\\`*_{}\[\]<>#|~&!])")

@@ -17,8 +17,6 @@ from engine.core.quantities import pluralize
 from engine.incidents.postmortem.escaping import plain
 from engine.server.data_dir.restore import RestoreResult, restore
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(

@@ -8,8 +8,6 @@ from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import resume
 from engine.cli.service_argument import service_argument
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(

@@ -12,8 +12,6 @@ from engine.core.installation import COMMAND
 from engine.core.rejections import Rejection, is_rejection
 from engine.core.types import AuthorId, KeyRevoked, OperatorRole
 
-__all__ = ["UNRECORDED", "local_time", "revoke_operator"]
-
 TIMEOUT_S = 90.0
 UNRECORDED = "an unrecorded operator (before ledger format 4)"
 

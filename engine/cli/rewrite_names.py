@@ -4,11 +4,11 @@ import os
 import subprocess
 from pathlib import Path
 
-from engine.cli.program import PACKAGE
 from engine.cli.unit_files import systemd_quote
 from engine.cli.unit_paths import SYSTEM, user_unit_dir
 from engine.config.loader import read_settings
 from engine.core.codec import Malformed
+from engine.core.installation import PACKAGE
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import replace_toml, toml_text
 from engine.core.paths import DataPaths

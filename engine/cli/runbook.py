@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from engine.incidents.runbooks.instance_search import InstanceRunbookSearch
     from engine.stream.past_incidents import PastIncident
 
-__all__ = ["add_arguments", "run"]
 
 DEFAULT_LIMIT = 5
 MAX_LIMIT = 100

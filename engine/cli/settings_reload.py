@@ -12,8 +12,6 @@ from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import lock_holder_pid
 from engine.migrations.settings import read_aliased_toml
 
-__all__ = ["has_live_changes", "reload_settings"]
-
 _RELOADED_LIVE = frozenset(
     {
         *("alerts", "cloudwatch", "doors", "environment", "expect", "health", "host"),

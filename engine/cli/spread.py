@@ -36,8 +36,6 @@ from engine.server.views.notifier_client import notify_settings_of
 from engine.stream.local_instances import EngineLocator
 from engine.stream.state import Health, NodeRole, ScreenState
 
-__all__ = ["add_spread_arguments", "run_spread"]
-
 STEP_TIMEOUT_S = 90.0
 SETTLE_TIMEOUT_S = 20.0
 """Time for a node that has just joined to report, and for a moved agent to become healthy."""

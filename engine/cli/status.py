@@ -14,17 +14,14 @@ from engine.cli.command_table import COMMANDS
 from engine.cli.engine_selection import add_engine_arguments
 from engine.cli.engine_state import read_state
 from engine.cli.node_selection import select_engine_or_node
-from engine.cli.program import PACKAGE
 from engine.cli.unit_paths import SYSTEM
-from engine.core.installation import COMMAND
+from engine.core.installation import COMMAND, PACKAGE
 from engine.core.paths import DataPaths
 from engine.core.redaction import printable
 from engine.incidents.views.status_report import fleet_status, status_lines, status_object
 from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
-
-__all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -39,21 +39,6 @@ from engine.server.nodes.directories import local_node_dirs
 from engine.stream.saved_engines import SavedEngine
 from engine.summary.names import command_name
 
-__all__ = [
-    "PROGRESS_INTERVAL_S",
-    "OperationFactory",
-    "catalogue_in",
-    "fetch_config_status",
-    "fleet_change",
-    "is_postponed",
-    "own_node",
-    "require_current_format",
-    "require_role",
-    "resolve_service",
-    "submit_and_wait",
-    "wait_for_next_epoch",
-]
-
 PROGRESS_INTERVAL_S = 2.0
 MAX_POSTPONEMENTS = 8
 """Maximum number of times that the timeout restarts because other changes have filled the epoch."""

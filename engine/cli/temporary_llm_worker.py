@@ -14,8 +14,6 @@ from engine.llm.credentials import withhold_api_key
 from engine.llm.settings import read_llm_config, write_worker_config
 from engine.server.start import llm_worker_child
 
-__all__ = ["temporary_llm_worker"]
-
 START_TIMEOUT_S = 120.0
 POLL_INTERVAL_S = 0.05
 

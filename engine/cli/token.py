@@ -19,8 +19,6 @@ from engine.stream.local_instances import EngineLocator
 MAX_HOURS = 24 * 366
 DEFAULT_HOURS = 12.0
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(

@@ -26,8 +26,6 @@ from engine.core.installation import COMMAND
 from engine.core.types import Policy
 from engine.summary.names import command_name
 
-__all__ = ["add_arguments", "run", "with_service_mode"]
-
 TIMEOUT_S = 90.0
 MODE_DESCRIPTIONS = {
     Policy.OBSERVE: "fixes are only reported",

@@ -14,16 +14,6 @@ from engine.core.process.priority import CPU_WEIGHT, NICE, OOM_SCORE_ADJUST
 from engine.core.process.privileges import closed_parent
 from engine.server.isolation.accounts import ENGINE_USER, LOG_GROUPS
 
-__all__ = [
-    "USER",
-    "UnitMounts",
-    "actuator_text",
-    "engine_text",
-    "mounts_for",
-    "notifier_text",
-    "unit_text",
-]
-
 USER = ENGINE_USER
 GROUPS = LOG_GROUPS
 PRIORITY = (f"Nice={NICE}",)

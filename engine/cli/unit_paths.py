@@ -3,9 +3,7 @@
 import os
 from pathlib import Path
 
-from engine.cli.program import PACKAGE
-
-__all__ = ["SYSTEM", "engine_unit_path", "node_unit_path", "restart_command", "user_unit_dir"]
+from engine.core.installation import PACKAGE
 
 SYSTEM = Path("/etc/systemd/system")
 

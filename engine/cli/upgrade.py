@@ -46,8 +46,6 @@ from engine.server.nodes.reports import ENGINE
 from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 
-__all__ = ["add_arguments", "run"]
-
 TIMEOUT_S = 90.0
 
 

@@ -16,7 +16,7 @@ from engine.consensus.cluster.certificate import (
     certificate_rejection_reason,
     signers_of,
 )
-from engine.consensus.cluster.epoch_changes import describe_epoch_changes
+from engine.consensus.cluster.epoch_config import describe_epoch_changes
 from engine.consensus.cluster.epoch_history import keys_and_policy_in
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
@@ -37,9 +37,6 @@ from engine.core.codec import Malformed
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import Certificate
 from engine.incidents.postmortem.escaping import plain
-
-__all__ = ["add_arguments", "export", "run", "verify"]
-
 
 DYNAMODB = "dynamodb:"
 """Prefix of a path that names a DynamoDB table. policy.toml and fleet.toml are then read from the working directory."""

@@ -18,8 +18,6 @@ from engine.web.address import WebAddress, read_web_address, web_directory
 from engine.web.exchange import Session
 from engine.web.sessions import LOGIN_TTL_MS, TokenStore
 
-__all__ = ["add_arguments", "run"]
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""

@@ -47,14 +47,11 @@ from engine.llm.settings import LlmConfig
 from engine.migrations.settings import AliasedToml, read_aliased_toml
 from engine.notify.secrets import used_secrets, variable_of
 from engine.notify.settings import NotifyConfig
+from engine.platforms.base_binding import fields_of
 from engine.platforms.custom_parameters import ParameterizedBinding
 from engine.platforms.workload_watch import WorkloadScope, workload_key
 from engine.recording.settings import RecordingConfig
-from engine.remediation.resources.bindings import (
-    Binding,
-    fields_of,
-    on_this_machine,
-)
+from engine.remediation.resources.bindings import Binding, on_this_machine
 from engine.remediation.resources.validation import read_resources
 from engine.remediation.user_actions import UserAction, triggers_of
 from engine.symptoms.known_problems import KnownProblemsConfig

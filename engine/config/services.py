@@ -29,15 +29,6 @@ from engine.core.installation import COMMAND
 from engine.migrations.settings import AliasedToml, read_aliased_toml
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = [
-    "ServiceNameMatcher",
-    "internal_name",
-    "manifest_text",
-    "read_fleet",
-    "take_fleet",
-    "toml",
-]
-
 FLEET_KEYS = ("name", "earns_trust", "objective", "service", "call")
 """The manifest keys that a settings file may contain instead of referring to a manifest file."""
 SUBJECT = "customers"

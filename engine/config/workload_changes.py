@@ -28,8 +28,6 @@ from engine.core.types import (
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.workload_watch import Candidate, WorkloadKey, workload_key
 
-__all__ = ["WorkloadDifferences", "WorkloadKey", "key_of", "reports_for"]
-
 ADD_AFTER_S = 10.0
 """How long a workload must exist, so that the workloads of one installation join together."""
 REMOVE_AFTER_S = 30.0

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.messages import (
     AnyMessage,

@@ -13,8 +13,6 @@ from engine.consensus.effects import EpochStartProof
 from engine.consensus.messages import StableCheckpoint
 from engine.consensus.view_change import check_stable
 
-__all__ = ["next_committee"]
-
 
 def next_committee(began: EpochStartProof, committee: Committee) -> Committee:
     """Verify the proof that a new epoch has started, and return that epoch's replicas.

@@ -11,13 +11,8 @@ from typing import get_args
 import msgspec
 
 from engine.consensus.clients import submission_in
-from engine.consensus.cluster.epoch_changes import (
-    AgentSighting,
-    Change,
-    EpochChanges,
-    EpochConfig,
-    OperatorChange,
-)
+from engine.consensus.cluster.epoch_changes import EpochChanges
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.epoch_history import (
     StoredEpoch,
     append_and_prune,
@@ -26,6 +21,7 @@ from engine.consensus.cluster.epoch_history import (
 )
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.key_holders import KeyIssuer
+from engine.consensus.cluster.next_epoch import AgentSighting, Change, OperatorChange
 from engine.consensus.committee import Committee
 from engine.consensus.digests import chain_link
 from engine.consensus.settings import ConsensusSettings, settings_of

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Collection, Sequence
 
 from engine.consensus.catch_up import CatchUp
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.epoch_history import RECENT_EPOCHS
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, FrameRejected, OtherEpoch

@@ -3,8 +3,6 @@
 import os
 from pathlib import Path
 
-__all__ = ["COMMAND", "CONSOLE_COMMAND", "INSTALLED", "PACKAGE"]
-
 INSTALLED = (Path(__file__).resolve().parents[2] / "__init__.py").exists()
 """Whether this copy was installed from a wheel. Only then is the whole tree one package."""
 PACKAGE = "incident-commander"

@@ -16,29 +16,6 @@ from engine.core.exit_codes import code_text
 from engine.core.types import ChangeInitiator as Who
 from engine.core.types import ServiceChangeKind as What
 
-__all__ = [
-    "CLEAN_EXIT",
-    "EXPECTED_DOWN_STATES",
-    "STARTING_STATES",
-    "ActionHold",
-    "ContainerHealth",
-    "LifecycleTracking",
-    "ObservedLifecycle",
-    "OrchestratorPhase",
-    "OrchestratorReading",
-    "ProcessLifecycle",
-    "ProcessLifecycleState",
-    "ServiceLifecycleEvent",
-    "What",
-    "Who",
-    "track_lifecycle",
-    "with_error_response",
-    "with_healthy_response",
-    "with_orchestrator_report",
-    "with_served_request",
-    "with_timeout",
-]
-
 UNKNOWN_START_MS = 120_000
 """Time allowed for a start if none was observed yet. Java and databases need a minute on a busy machine."""
 MIN_START_MS = 30_000

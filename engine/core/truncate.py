@@ -7,15 +7,6 @@ result depends only on the line's constant parts, so similar lines keep the same
 
 import re
 
-__all__ = [
-    "first_clause",
-    "is_upstream_error",
-    "shorten_statement",
-    "truncate_log_line",
-    "truncate_middle",
-    "unwrap_upstream_error",
-]
-
 CUT = "…"
 _ASIDE = re.compile(r" \((?:[^()]|\([^()]*\))*\)")
 _CLAUSE_END = re.compile(r"[.;] (?![^“]*”)")

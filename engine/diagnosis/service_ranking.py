@@ -54,7 +54,8 @@ from engine.symptoms.stopped_services import is_forgotten
 from engine.symptoms.suppression import is_stopped, overdue_starts
 from engine.symptoms.sustained_anomalies import began_ms
 from engine.symptoms.traffic_suspects import traffic_suspects
-from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
+from engine.telemetry.samples import USERS
+from engine.telemetry.sliding_window import LogCount, SlidingWindow
 
 INCONCLUSIVE = 0.5
 """No diagnosis is given if the probability that no service is the cause reaches this value."""

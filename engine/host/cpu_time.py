@@ -2,8 +2,6 @@
 
 from engine.host.procfs import read_process_stat, ticks_per_second
 
-__all__ = ["cpu_seconds"]
-
 
 def cpu_seconds(pid: int) -> int:
     """Return the whole seconds of CPU time that process ``pid`` has used; 0 if there is no such process."""

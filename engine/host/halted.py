@@ -5,8 +5,6 @@ from pathlib import Path
 
 from engine.host.procfs import PROC, read_process_state, walk_tree
 
-__all__ = ["is_halted", "is_stopped", "tree_of"]
-
 MAX_PROCESSES = 256
 """Maximum number of processes that are visited in one tree."""
 

@@ -31,7 +31,7 @@ from engine.host.effects import (
 from engine.host.handshakes import handshake, handshake_all
 from engine.host.http_exchange import PageRequest, exchange
 from engine.host.http_messages import PageReply
-from engine.host.names import ProcessResolver, Resolution
+from engine.host.names import ProcessResolver
 from engine.host.readings import reading
 from engine.host.sandbox import (
     ExecutionContext,
@@ -45,15 +45,6 @@ from engine.host.users import User
 if TYPE_CHECKING:
     import aiohttp
 
-__all__ = [
-    "HOST",
-    "Endpoint",
-    "ExecutionContext",
-    "LocalHost",
-    "ProcessResolver",
-    "ProgramOutput",
-    "Resolution",
-]
 
 MAX_PLUGIN_BYTES = 1 << 20
 """A plugin that prints more is killed."""

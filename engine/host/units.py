@@ -9,7 +9,8 @@ from contextlib import suppress
 from engine.host import files, identity
 from engine.host.effects import ProgramTest
 from engine.host.files import regular_text
-from engine.host.local import HOST, ExecutionContext
+from engine.host.local import HOST
+from engine.host.sandbox import ExecutionContext
 from engine.host.users import User, user_with_name
 
 TIMEOUT_S, MAX_FILES = 5.0, 32

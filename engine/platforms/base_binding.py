@@ -10,8 +10,6 @@ from engine.changes.model import Change
 from engine.core.types import Action, InstanceId, RestartService, ServiceName, SetParameter
 from engine.platforms.custom_parameters import ParameterizedBinding
 
-__all__ = ["NON_IDENTITY_FIELDS", "OrchestratorBinding", "fields_of"]
-
 NON_IDENTITY_FIELDS = ("dial", "most_replicas")
 """Fields that can change without making the binding refer to a different service."""
 MONITORED_ONLY = "no service manager owns the process, so it is only monitored"

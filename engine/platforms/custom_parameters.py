@@ -12,21 +12,6 @@ from engine.consensus.cluster.runtime_parameters import MAX_VALUES, RuntimeParam
 from engine.core.types import RuntimeParameterKind
 from engine.platforms.status_parsing import is_release
 
-__all__ = [
-    "CONFIGURABLE_PARAMETERS",
-    "MAX_CUSTOM_PARAMETERS",
-    "Argv",
-    "CustomParameter",
-    "ObservedValue",
-    "ParameterizedBinding",
-    "Seconds",
-    "check_commands",
-    "parameter_state",
-    "parse_parameter_output",
-    "record_value",
-    "replicas_parameter",
-]
-
 CONFIGURABLE_PARAMETERS = tuple(RuntimeParameterKind)
 """The parameters that users can define."""
 VALUE_PLACEHOLDER = "{value}"

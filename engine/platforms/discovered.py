@@ -12,25 +12,6 @@ from engine.core.net.host_names import internal_host_label, is_address
 from engine.topology.model import Omission
 from engine.topology.proxy.model import VirtualHost
 
-__all__ = [
-    "ANY_MACHINE",
-    "UNREACHABLE",
-    "CallEvidence",
-    "DiscoveredCall",
-    "DiscoveredEntryPoint",
-    "DiscoveredService",
-    "DiscoveryResult",
-    "ExposedAddress",
-    "ExposureKind",
-    "StartupSettings",
-    "StoreNames",
-    "kind_of",
-    "known_stores",
-    "may_hold_queues",
-    "one_line",
-    "service_kind",
-]
-
 
 class StoreNames(NamedTuple):
     """How a program that stores data is recognised by name."""

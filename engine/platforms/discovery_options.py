@@ -4,8 +4,6 @@ import msgspec
 
 from engine.platforms.registry import ORCHESTRATORS
 
-__all__ = ["PROMETHEUS", "TOOLS", "DiscoveryOptions", "KubeContext", "PrometheusAccess"]
-
 TOOLS = (*(it for it in ORCHESTRATORS if it != "aws"), "prometheus")
 """What the discovery of a machine asks. An account is read only with ``--aws``."""
 PROMETHEUS = "http://127.0.0.1:9090"

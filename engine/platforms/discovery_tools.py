@@ -8,8 +8,6 @@ from engine.host import files
 from engine.platforms.discovered import UNREACHABLE, DiscoveryResult
 from engine.platforms.tool_query import ToolOutput, ToolQueryError, query_tool
 
-__all__ = ["DiscoveryTool", "missing", "parse_json_or_none", "query_or_explain"]
-
 _DENIED = ("permission denied", "forbidden", "unauthorized", "must be logged in")
 
 

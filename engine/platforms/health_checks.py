@@ -5,15 +5,6 @@ from typing import NamedTuple
 
 from engine.core.integrations import Role, integration_of
 
-__all__ = [
-    "COMMON_HEALTH_PATHS",
-    "PageResponse",
-    "is_health_path",
-    "is_proxied_response",
-    "is_proxy",
-    "is_same_page",
-]
-
 COMMON_HEALTH_PATHS = ("/healthz", "/health", "/readyz", "/actuator/health", "/ping", "/status")
 """The paths to try, in order, if no health check is configured."""
 _WORDS = (

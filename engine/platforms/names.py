@@ -6,8 +6,6 @@ from typing import Annotated
 
 import msgspec
 
-__all__ = ["MaxReplicas", "check_name"]
-
 MaxReplicas = Annotated[int, msgspec.Meta(ge=0, le=1_000)]
 """The maximum number of replicas under overload. 0 disables scaling."""
 USER_NAME = re.compile(r"\w[\w.$-]{0,63}")

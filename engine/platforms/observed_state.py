@@ -6,9 +6,8 @@ from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.consensus.cluster.replica_status import ReplicaStatus
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
-from engine.core.lifecycle import ActionHold, ContainerHealth, OrchestratorPhase, Who
-
-__all__ = ["ObservedState", "StateUnavailableError"]
+from engine.core.lifecycle import ActionHold, ContainerHealth, OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 
 
 class StateUnavailableError(Exception):

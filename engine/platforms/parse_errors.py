@@ -2,8 +2,6 @@
 
 import msgspec
 
-__all__ = ["PARSE_ERRORS", "describe_parse_error"]
-
 PARSE_ERRORS = (msgspec.DecodeError, ValueError, LookupError, TypeError, RecursionError)
 """The exceptions that parsers raise on unexpected output."""
 

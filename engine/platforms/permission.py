@@ -2,8 +2,6 @@
 
 import msgspec
 
-__all__ = ["ACCOUNT", "RequiredPermission"]
-
 ACCOUNT = "incident-commander"
 """The name under which permissions are stored, such as that of a service account or a rule file."""
 

@@ -19,20 +19,6 @@ if TYPE_CHECKING:
     from engine.platforms.observed_state import ObservedState, StateUnavailableError
     from engine.platforms.permission import RequiredPermission
 
-__all__ = [
-    "ORCHESTRATORS",
-    "PARTS",
-    "binding_type",
-    "binding_types",
-    "binding_types_by_tag",
-    "change_module",
-    "discovery_module",
-    "has_local_services",
-    "logs_module",
-    "permissions_module",
-    "replica_module",
-    "state_module",
-]
 
 PARTS = ("binding", "find", "read", "change", "rights")
 """The required modules. A package that lacks one counts as unfinished and is ignored."""

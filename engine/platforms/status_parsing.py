@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping
 
-from engine.core.lifecycle import Who
+from engine.core.types import ChangeInitiator as Who
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 
 MAX_RELEASE = 64

@@ -9,8 +9,6 @@ from urllib.parse import unquote
 
 from engine.platforms.discovered import one_line
 
-__all__ = ["find_telemetry_names"]
-
 _NAME = re.compile(r"(?:OTEL_SERVICE_NAME|-Dotel\.service\.name)=(.+)", re.DOTALL)
 _ATTRIBUTES = re.compile(
     r"(?:OTEL_RESOURCE_ATTRIBUTES|-Dotel\.resource\.attributes)=(?:.*,)?\s*service\.name=([^,]+)",

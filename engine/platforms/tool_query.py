@@ -11,8 +11,6 @@ from engine.core.process.priority import normal_priority_hook
 from engine.core.process.reaping import reap
 from engine.host.readings import reading
 
-__all__ = ["TIMEOUT_S", "ToolOutput", "ToolQueryError", "query_tool"]
-
 TIMEOUT_S = 10.0
 
 

@@ -31,7 +31,7 @@ from engine.checks.sites.targets import GREETING_PORTS
 from engine.checks.synthetic.heartbeats import MISSED
 from engine.checks.work import JOB_FAILED, WORK_CHECK_IDS
 from engine.config.discovery.calls import infer_calls
-from engine.config.discovery.scan import DiscoveryOptions, list_services, local_platforms
+from engine.config.discovery.scan import list_services, local_platforms
 from engine.config.discovery.spellings import (
     renamed_services,
     with_discovered_names,
@@ -51,6 +51,7 @@ from engine.platforms.discovered import (
     DiscoveryResult,
     service_kind,
 )
+from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.crash_loops import STEADY_MS
 from engine.server.walks.machine_walks import run_walks

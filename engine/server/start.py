@@ -63,8 +63,6 @@ from engine.stream.deploy_commands import Deployer
 from engine.stream.drill_commands import DrillController
 from engine.web.hosting import serve_web_in_engine
 
-__all__ = ["NOTIFIER", "OPERATOR", "DistributedSetup", "run_engine", "start_launcher"]
-
 OPERATOR = AuthorId("operator")
 log = structlog.get_logger()
 

@@ -14,8 +14,6 @@ import msgspec
 from engine.core.types import AuthorId, Digest
 from engine.stream.state import DeployRow
 
-__all__ = ["ABOUT", "DeployCommand", "DeployVerb", "Deployer"]
-
 ABOUT = "deploy"
 """The value of ``SignedCommand.about`` for deployment commands."""
 

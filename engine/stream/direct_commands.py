@@ -12,8 +12,6 @@ from engine.core.types import AuthorId, Signed
 from engine.stream.deploy_commands import DeployCommand, DeployVerb
 from engine.stream.drill_commands import DrillCommand
 
-__all__ = ["COMMAND_TTL_MS", "DirectCommandVerifier"]
-
 COMMAND_TTL_MS = 60_000
 """Lifetime of a command. An older one is assumed to have been delayed on purpose."""
 

@@ -12,8 +12,6 @@ import msgspec
 from engine.core.types import AuthorId, Digest
 from engine.stream.state import DrillRow
 
-__all__ = ["ABOUT", "DrillCommand", "DrillController"]
-
 ABOUT = "drill"
 """The value of ``SignedCommand.about`` for drill commands."""
 

@@ -25,14 +25,6 @@ from engine.stream.state import (
     WarningRow,
 )
 
-__all__ = [
-    "EXTENSION_SECTION",
-    "base_column_names",
-    "base_column_values",
-    "changed_extension_columns",
-    "with_extension_columns",
-]
-
 EXTENSION_SECTION = 12
 """Number of the section for extension columns, which is a list of ``[section, row, name, value]``.
 

@@ -13,8 +13,6 @@ from engine.core.net.access import is_loopback
 from engine.core.types import AuthorId, Digest
 from engine.stream.saved_engines import is_name
 
-__all__ = ["OperatorInvitation", "address_of", "read_invitation"]
-
 MAX_LENGTH = 1_024
 _INVITATION = re.compile(r"([^@/]+)@([^@/]+)/([A-Za-z0-9_-]+)")
 _COMMAND = re.compile(r"\s*(?:\S+\s+)*?(?:join|(?:--)?accept)\s+(?=\S+@)")

@@ -18,15 +18,6 @@ from engine.core.net.access import MAX_TOKEN, AccessScope, Grant
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, Digest, Signed
 
-__all__ = [
-    "KeyGrant",
-    "KeyNotAccepted",
-    "is_signed",
-    "key_of",
-    "signed_token",
-    "verify_signed_token",
-]
-
 SIGNED_TOKEN_PREFIX = "k1."  # noqa: S105 - not a secret
 KEY_NOT_ACCEPTED = "this key does not count here, or no more"
 WRONG_CLUSTER = "signed for another cluster"

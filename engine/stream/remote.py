@@ -35,8 +35,6 @@ from engine.stream.wire import (
     encode_message,
 )
 
-__all__ = ["NotAdmitted", "RemoteEngine", "find_remote_engine"]
-
 _TUNNEL = re.compile(r"wss://127\.0\.0\.1:871\d")
 """The local addresses of ``deploy screens``."""
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\r(?!\n)")

@@ -22,13 +22,6 @@ from engine.core.paths import DataPaths
 from engine.core.process.scheduler import next_tick
 from engine.stream.invitation import address_of
 
-__all__ = [
-    "RemoteListenerStatus",
-    "manage_remote_listener",
-    "read_remote_listener_status",
-    "request_remote_listener",
-]
-
 POLL_INTERVAL_S = 0.5
 RETRY_INTERVAL_S = 5.0
 """Interval between attempts to listen on an address that is unavailable."""

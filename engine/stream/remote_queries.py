@@ -8,8 +8,6 @@ an alternative, and again on the engine, where it is enforced.
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 
-__all__ = ["CLIENT_COLUMNS_ENV", "remote_arguments", "remote_query_error", "zone_name"]
-
 CLIENT_COLUMNS_ENV = "IC_COLUMNS"
 """Environment variable that passes the remote user's terminal width to the command."""
 MAX_ARGUMENTS = 64

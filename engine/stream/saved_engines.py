@@ -19,8 +19,6 @@ from engine.core.net.access import MAX_NAME
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId, Digest
 
-__all__ = ["NAME_RULE", "SavedEngine", "SavedEngines", "is_name"]
-
 MAX_BYTES = 64 << 10
 """Maximum size of one engine's file. A certificate takes about 2 kB."""
 NAME_RULE = f"1 to {MAX_NAME} letters, digits, - and _, beginning with a letter or digit"

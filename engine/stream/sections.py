@@ -34,8 +34,6 @@ from engine.stream.state import (
     WorkRow,
 )
 
-__all__ = ["COLUMNS", "LISTS", "LIST_COLUMNS", "SINGLES", "TABLES", "Section"]
-
 
 class Section(IntEnum):
     """The number that identifies each part of the UI state in the binary encoding.

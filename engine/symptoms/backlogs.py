@@ -10,8 +10,6 @@ from engine.core.types import Anomaly, ServiceName, SignalId, SignalKind
 from engine.telemetry.history import MetricSeries
 from engine.telemetry.sliding_window import SlidingWindow
 
-__all__ = ["backlog_anomalies", "growing_queue"]
-
 BUCKET_S = 60.0
 RISING_BUCKETS = 5
 """Number of consecutive buckets in which the minimum length must rise."""

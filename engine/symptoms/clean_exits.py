@@ -11,8 +11,6 @@ from engine.symptoms.probe_evidence import probe_passes
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import Link, SlidingWindow
 
-__all__ = ["has_quit", "has_quit_unmissed", "is_missed", "logs_errors_without", "misses_stopped"]
-
 SPAN_MS = 6_000
 MIN_FAILURES = 3
 MIN_FAILURE_SHARE = 0.1

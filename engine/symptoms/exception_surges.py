@@ -16,8 +16,6 @@ from engine.telemetry.history import LogKey
 from engine.telemetry.severity import HIGH_SEVERITY, names_exception
 from engine.telemetry.sliding_window import LogCount, SlidingWindow
 
-__all__ = ["find_error_spike", "is_client_error", "last_new_exception", "own_error_spike"]
-
 ERROR_LEVELS = ("error", "critical")
 LOOK_BACK_MS = 2 * RECENT_MS
 """A spike is over if its line has not been logged for this long."""

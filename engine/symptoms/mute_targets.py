@@ -7,7 +7,8 @@ from engine.symptoms.finding_anomalies import signal_of
 from engine.symptoms.logged_causes import find_cause_line
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.probe_failures import PROBE
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.samples import USERS
+from engine.telemetry.sliding_window import SlidingWindow
 
 _SHORT_LIVED_KINDS = frozenset({"session", "query", "client", "process", "route"})
 """Kinds of object that come and go. Another object of such a kind continues the same warning."""

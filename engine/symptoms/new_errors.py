@@ -11,9 +11,10 @@ from engine.symptoms.exception_surges import is_client_error
 from engine.symptoms.probe_evidence import REMEMBERED_MS, recent_streak
 from engine.symptoms.suppression import dependents_of, is_stopped
 from engine.telemetry.probe_failures import PROBE, status_reason
+from engine.telemetry.samples import USERS
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.severity import names_exception
-from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
+from engine.telemetry.sliding_window import LogCount, SlidingWindow
 
 MIN_LINES = 2
 CURRENT_MS = 30_000

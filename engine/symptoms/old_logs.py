@@ -1,6 +1,6 @@
 """Whether a log still shows a fault after an incident has ended. No I/O."""
 
-from engine.core.lifecycle import Who
+from engine.core.types import ChangeInitiator as Who
 from engine.core.types import ServiceName, SignalId, SignalKind
 from engine.symptoms.clean_exits import LOGGED_MS
 from engine.symptoms.exception_surges import ERROR_LEVELS, own_error_spike

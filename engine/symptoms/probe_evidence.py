@@ -22,29 +22,9 @@ from engine.core.types import (
 )
 from engine.symptoms.suppression import is_stopped, suppressed_until_ms
 from engine.telemetry.probe_schedule import MAX_FAILURES_FOR_FOLLOW_UP, all_checked_ms
-from engine.telemetry.samples import HealthCheckResult
+from engine.telemetry.samples import USERS, HealthCheckResult, probe_source_name
 from engine.telemetry.series import LinkSeries
-from engine.telemetry.sliding_window import CHECK_VALID_MS, USERS, SlidingWindow, probe_source_name
-
-__all__ = [
-    "CHRONIC_MS",
-    "FAILED_PROBE_PERMILLE",
-    "MIN_BLOCKED_MS",
-    "ProbeStreak",
-    "gets_no_answer",
-    "has_yet_to_probe",
-    "incident_probe_targets",
-    "latest_probe_results",
-    "probe_passed_since",
-    "probe_passes",
-    "probes_show_recovery",
-    "recent_streak",
-    "services_blocking_users",
-    "starting_services",
-    "suspected_probe_targets",
-    "user_impact_since_ms",
-    "user_probe_anomalies",
-]
+from engine.telemetry.sliding_window import CHECK_VALID_MS, SlidingWindow
 
 FAILED_PROBE_PERMILLE = (0, 900, 970, 990)
 """Likelihood by number of consecutive failures, with the last value for any more. One failure confirms a claim, and two open an incident."""

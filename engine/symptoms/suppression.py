@@ -17,8 +17,8 @@ from engine.core.lifecycle import (
     STARTING_STATES,
     ObservedLifecycle,
     ProcessLifecycleState,
-    Who,
 )
+from engine.core.types import ChangeInitiator as Who
 from engine.core.types import (
     EndSession,
     RemediationPlan,

@@ -13,8 +13,6 @@ import msgspec
 from engine.core.paths import socket_name
 from engine.telemetry.log_commands import LogOpener
 
-__all__ = ["LogStreamRequest", "log_of_actuator", "parse_log_request"]
-
 
 class LogStreamRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Request to stream one log from the Unix time ``since_s``. 0 means from now on."""

@@ -56,6 +56,3 @@ class AlertOrder:
         if len(self._heard) > MAX_REMEMBERED:
             del self._heard[next(iter(self._heard))]
         return True
-
-
-__all__ = ["MAX_REMEMBERED", "REMEMBERED_MS", "AlertOrder"]

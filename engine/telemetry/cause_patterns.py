@@ -10,8 +10,6 @@ from collections.abc import Mapping
 
 from engine.telemetry.log_patterns import LOG_PATTERNS, CausePattern
 
-__all__ = ["CAUSE_OVERRIDES", "CAUSE_PATTERNS"]
-
 _NOT_ACCESS_LOG = r"^(?!.*\b(?:get|post|put|patch|delete|head|options) \\?[\"']?/)"
 """Excludes lines about requests that the service served itself, which have a path but no host."""
 _5XX = r"\b5[0-3]\d\b(?=$|[^\w\s]| (?:internal|bad|service|gateway|server|error|from|on|after|when|while)\b)"

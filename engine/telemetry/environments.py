@@ -3,8 +3,6 @@
 import re
 from collections.abc import Iterable, Mapping
 
-__all__ = ["LABELS", "EnvironmentFilter"]
-
 _ENVIRONMENT = (
     *("deployment.environment.name", "deployment.environment"),
     *("deployment_environment_name", "deployment_environment"),

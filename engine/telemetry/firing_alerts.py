@@ -11,8 +11,6 @@ import msgspec
 
 from engine.telemetry.samples import AlertObservation
 
-__all__ = ["DEFAULT_REPEAT_INTERVAL_MS", "LATE_MS", "FiringAlerts"]
-
 DEFAULT_REPEAT_INTERVAL_MS = 4 * 3_600_000
 """Alertmanager's default repeat interval for firing alerts."""
 LATE_MS = 600_000

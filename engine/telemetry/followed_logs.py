@@ -17,8 +17,6 @@ from engine.telemetry.source_register import SourceRegister, SourceTracker
 from engine.telemetry.unparsed_lines import LEVEL_HINT, WRONG_LEVEL_HINT, UnparsedLineTracker
 from engine.telemetry.writers import LogWriterResolver
 
-__all__ = ["FollowedLog", "FollowedLogs", "LineSource"]
-
 BUSY_BYTES_PER_S = MAX_POLL_BYTES // 8
 """At this rate, the 2 s between the polls of an idle process fill a quarter of a poll."""
 MIN_RATE_SPAN_S = 0.25

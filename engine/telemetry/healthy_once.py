@@ -12,8 +12,6 @@ from engine.core.codec import Malformed, digest_of
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 
-__all__ = ["HealthyOnceUrls"]
-
 MAX_ADDRESSES = 2_000
 MAX_BYTES = 256 << 10
 _LENGTH = 32

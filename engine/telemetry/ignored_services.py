@@ -5,8 +5,6 @@ from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 from engine.core.paths import DataPaths
 
-__all__ = ["add_ignored_service", "read_ignored_services"]
-
 MAX_NAMES = 1_000
 MAX_BYTES = 512 << 10
 

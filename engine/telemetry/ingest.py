@@ -26,7 +26,6 @@ from engine.telemetry.upstream_lines import UpstreamLineTracker
 if TYPE_CHECKING:
     from engine.core.types import ServiceName, SignalKind
 
-__all__ = ["Ingest", "ResourceLimitSpec", "Sinks"]
 
 MAX_UNKNOWN_SERVICES = 256
 """Maximum number of unknown service names to log, so that a large cluster does not flood the log."""

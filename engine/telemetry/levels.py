@@ -16,18 +16,6 @@ A word counts as a level only in a position where loggers write one, not in the 
 import re
 from typing import NamedTuple
 
-__all__ = [
-    "LEVEL_WORDS",
-    "MAX_LEVEL_OFFSET",
-    "StatedLevel",
-    "find_level",
-    "is_error_level",
-    "is_level",
-    "severity_of",
-    "severity_of_number",
-    "without_harmless",
-]
-
 MAX_LEVEL = 32
 """Maximum length of a level word."""
 MAX_LEVEL_OFFSET = 64

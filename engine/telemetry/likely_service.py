@@ -15,8 +15,6 @@ from engine.platforms.discovered import STORE_NAMES
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.unknown_services import UnknownService, UnknownServices
 
-__all__ = ["ServiceGuess", "likely_service"]
-
 SAME_CALLEES_BONUS = 0.5
 """Bonus for calling the same services. It equals one shared word out of two."""
 ALREADY_REPORTING_PENALTY = 0.6

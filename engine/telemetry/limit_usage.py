@@ -10,8 +10,6 @@ from typing import Protocol
 from engine.core.types import SignalKind
 from engine.telemetry.records import MetricKind, MetricPoint
 
-__all__ = ["LimitUsage", "ResourceLimitSpec"]
-
 STALE_AFTER_S = 120.0
 """A series without samples for this long is dropped, because its process has probably exited."""
 MAX_SERIES = 1_000

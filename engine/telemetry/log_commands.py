@@ -20,15 +20,6 @@ from engine.host.identity import own_pid
 from engine.platforms.log_tools import LOG_TOOLS, LogTool
 from engine.telemetry.logs import LineAssembler
 
-__all__ = [
-    "Argv",
-    "CommandLog",
-    "CommandOutput",
-    "LogOpener",
-    "command_output",
-    "fixed_command",
-]
-
 MAX_WAITING = 10_000
 """Maximum number of lines buffered between polls. The oldest are dropped and counted."""
 READ_BYTES = 65_536

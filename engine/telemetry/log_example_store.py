@@ -17,8 +17,6 @@ from engine.core.io.sqlite_files import (
 )
 from engine.telemetry.log_examples import LogExample
 
-__all__ = ["FILE_NAME", "LogExampleStore", "read_all_examples", "read_examples"]
-
 FILE_NAME = "log-examples.sqlite"
 MAX_EXAMPLES = 1_000
 """Maximum number of rows; the oldest are deleted. A row is about 1 kB, at most ``MAX_ROW_BYTES``."""

@@ -16,8 +16,6 @@ from engine.core.truncate import truncate_middle
 from engine.telemetry.records import MAX_BODY
 from engine.telemetry.severity import is_frame, names_exception
 
-__all__ = ["LogExample", "RecentExamples", "is_part_of_trace", "shortened_trace"]
-
 MAX_TEMPLATES = 128
 """Maximum number of templates per service. The least recently logged one is dropped."""
 MAX_SERVICES = 256

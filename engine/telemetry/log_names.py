@@ -3,8 +3,6 @@
 import re
 from pathlib import PurePath
 
-__all__ = ["name_patterns"]
-
 _YEAR, _MONTH, _DAY = r"20\d\d", r"(?:0[1-9]|1[0-2])", r"(?:0[1-9]|[12]\d|3[01])"
 _MONTH_NAME = "(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)"
 _TIME = r"(?:[-_.T ]?[0-2]\d(?:[-_.:]?[0-5]\d){0,2}(?:[_.]\d{6})?(?!\d))?"

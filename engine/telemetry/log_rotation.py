@@ -19,8 +19,6 @@ from engine.telemetry.logs import (
     read_problem,
 )
 
-__all__ = ["RotatingTail", "current_file", "tail_of"]
-
 MAX_OPEN = 4
 """Number of most recently changed files to follow, and of directories to search per level."""
 MAX_ENTRIES = 20_000

@@ -5,8 +5,6 @@ from collections.abc import Mapping
 
 from engine.telemetry.metric_conventions import any_of
 
-__all__ = ["namespace_of"]
-
 _LABELS = (
     *("exported_namespace", "destination_service_namespace", "destination_workload_namespace"),
     *("namespace", "k8s_namespace_name", "k8s.namespace.name", "kubernetes_namespace"),

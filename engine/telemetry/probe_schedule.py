@@ -35,17 +35,6 @@ import msgspec
 from engine.telemetry.probe_failures import TIMEOUT
 from engine.telemetry.samples import HealthCheckResult
 
-__all__ = [
-    "CancelCheckRequest",
-    "CheckCompletion",
-    "CheckScheduler",
-    "RequestOutcome",
-    "RotationSlot",
-    "SendCheckRequest",
-    "address_of",
-    "all_checked_ms",
-]
-
 TURN_MS = 2_000
 HEALTHY_EVERY = 3
 """While all checks are healthy, one turn in this many is used."""

@@ -18,8 +18,6 @@ from engine.host.procfs import PROC, read_process_stat, ticks_per_second
 from engine.telemetry.records import MetricKind, MetricPoint
 from engine.telemetry.samples import UsageObservation
 
-__all__ = ["ProcessSampler"]
-
 EVERY_MS = 5_000
 MAX_FILES = 1 << 20
 """The kernel's default for the highest limit of open files."""

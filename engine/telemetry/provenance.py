@@ -100,6 +100,3 @@ class Provenance:
     def covers(self, signal: SignalId, now_ms: int) -> bool:
         """Check whether the engine relayed any data for ``signal`` in the last minute."""
         return now_ms - self._relayed_ms.get(signal, now_ms - RELAYED_TTL_MS) < RELAYED_TTL_MS
-
-
-__all__ = ["DirectSenders", "Provenance", "RelayedCalls"]

@@ -2,8 +2,6 @@
 
 import re
 
-__all__ = ["is_queue"]
-
 _QUEUE = re.compile(r"(?i)(?:queue|backlog|pending|unacked|messages_ready|consumer_?lag|waiting)")
 _OTHER = re.compile(
     r"(?i)seconds|duration|latency|time|_ms\b|age|total|count(?:er)?\b|rate|max|limit|capacity|bytes"

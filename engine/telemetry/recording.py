@@ -426,6 +426,3 @@ def _by_end(spans: Iterable[TraceSpan], path: Path) -> Iterator[TraceSpan]:
 def _size_of(span: TraceSpan) -> int:
     texts = (span.name, span.trace_id, span.span_id, span.parent_id, span.detail, span.peer)
     return SPAN_BYTES + sum(map(len, texts)) + sum(map(len, span.peer_names))
-
-
-__all__ = ["RecordedItem", "TelemetryRecording", "find", "known_at_s", "read"]

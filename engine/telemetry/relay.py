@@ -156,6 +156,3 @@ async def receive_relayed(
         server.close()
         for transport in talking:
             transport.abort()
-
-
-__all__ = ["IngestRelay", "RelayQueue", "receive_relayed"]

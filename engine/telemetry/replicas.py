@@ -79,6 +79,3 @@ class ReplicaSums:
             self._since_s = {key: at for key, at in self._since_s.items() if key in speaking}
             self._totals = {key: total for key, total in self._totals.items() if key in counted}
         return len(self._last) < MAX_SERIES
-
-
-__all__ = ["ReplicaSums"]

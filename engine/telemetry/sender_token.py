@@ -9,8 +9,6 @@ from engine.core.io.shared_files import own_exchange
 from engine.core.net.token import TOKEN_BYTES, load_or_create_token
 from engine.core.paths import DataPaths
 
-__all__ = ["agent_token", "agent_token_path", "checked_token", "sender_token"]
-
 
 def sender_token(paths: DataPaths, file: str = "", variable: str = "") -> str:
     """Return the ingest token from the environment ``variable`` or ``file``, or else a generated one.

@@ -205,6 +205,3 @@ def _unambiguous(pairs: Iterable[tuple[str, ServiceName]]) -> dict[str, ServiceN
 def _make_room(cached: dict[str, ServiceName | None]) -> None:
     if len(cached) >= MAX_CACHED:
         cached.clear()
-
-
-__all__ = ["ServiceNames"]

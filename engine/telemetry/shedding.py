@@ -61,6 +61,3 @@ class Budget:
     def spend(self, records: int) -> None:
         """Take one token per parsed record from the bucket, which may go negative by up to one burst."""
         self._left = max(-self._burst, self._left - records)
-
-
-__all__ = ["MIN_FREE_SHARE", "OVERLOAD_MESSAGE", "Budget", "has_room"]

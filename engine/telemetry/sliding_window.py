@@ -25,7 +25,6 @@ from engine.core.lifecycle import (
     ObservedLifecycle,
     ProcessLifecycle,
     ProcessLifecycleState,
-    Who,
     with_error_response,
     with_healthy_response,
     with_orchestrator_report,
@@ -33,6 +32,7 @@ from engine.core.lifecycle import (
     with_timeout,
 )
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecaster
+from engine.core.types import ChangeInitiator as Who
 from engine.core.types import ServiceName, SignalKind
 from engine.telemetry.active_anomalies import AnomalySource
 from engine.telemetry.cadence import EVERY_SECOND, Cadence
@@ -925,6 +925,3 @@ def _has_crashed(before: ServiceStatus, now: ServiceStatus) -> bool:
     if was is None or run is None or not now.alive or not was.started_ms:
         return False
     return run.started_ms - was.started_ms > SAME_INSTANCE_MS
-
-
-__all__ = ["STALE_MS", "Link", "LogCount", "SlidingWindow"]

@@ -223,6 +223,3 @@ class SourceRegister:
 def _short(why: str) -> str:
     """Return a reason as one redacted line of at most ``MAX_WHY`` characters."""
     return " ".join(redact(redact_output(why[: 2 * MAX_WHY])).split())[:MAX_WHY]
-
-
-__all__ = ["UNKNOWN_SERVICE_MESSAGE", "SourceRegister", "SourceState", "SourceTracker"]

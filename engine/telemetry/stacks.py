@@ -10,8 +10,6 @@ from functools import lru_cache
 
 from engine.telemetry.severity import is_frame
 
-__all__ = ["Stack", "StackLineKind", "introduces_next_line", "stack_within_limit", "without_frames"]
-
 MAX_LINES_PER_FRAME = 32
 """Maximum number of lines that belong to one frame, because some programs indent all output."""
 MAX_STACK = 8_192

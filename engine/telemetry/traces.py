@@ -74,6 +74,3 @@ class TraceStatistics:
                 return
             binned = kept[key] = Binned()
         binned.add(span.end_s, ms, error=failed)
-
-
-__all__ = ["Edge", "Operation", "OperationCall", "TraceStatistics"]

@@ -9,8 +9,6 @@ from collections.abc import Iterable, Iterator
 from engine.telemetry.records import AlertRecord, LogRecord, MetricPoint, Record, TraceSpan
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["UnknownService", "UnknownServices"]
-
 MAX_UNKNOWN_SERVICES = 256
 """Maximum number of unknown names tracked. At the limit, the one with the fewest records is dropped.
 

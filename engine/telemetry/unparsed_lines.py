@@ -11,8 +11,6 @@ from typing import NamedTuple
 from engine.core.redaction import redact, redact_example
 from engine.telemetry.logs import mask
 
-__all__ = ["LEVEL_HINT", "WRONG_LEVEL_HINT", "UnparsedLineTracker"]
-
 MAX_FORMS = 64
 MAX_EXAMPLE_CHARACTERS = 100
 """Maximum length of the example line that is shown."""

@@ -10,8 +10,6 @@ from collections.abc import Mapping
 from engine.core.truncate import is_upstream_error
 from engine.core.types import ServiceName
 
-__all__ = ["UpstreamLineTracker"]
-
 OPENS, CLOSES = ' sent in stderr: "', '" while '
 MAX_CHARACTERS = 2_048
 """nginx truncates a message at this length, without a closing quote."""

@@ -7,8 +7,6 @@ current count is therefore compared with a baseline.
 from collections import deque
 from statistics import median
 
-__all__ = ["WaitingConnections"]
-
 INTERVAL_MS = 10_000
 MAX_INTERVALS = 90
 """Length of the baseline: 15 minutes. A condition that has lasted less than half of it is unusual."""

@@ -8,8 +8,6 @@ from collections.abc import Sequence
 
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["LogWriterResolver"]
-
 MAX_CACHED_NAMES = 256
 _INSTANCE_ENDINGS = frozenset("]0123456789")
 """Last characters of instance names such as ``cron[8]`` and ``payments-1``."""

@@ -4,7 +4,7 @@ import math
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic.log_fields import ABANDONED
 from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
 from engine.checks.traffic.routes import without_site
 from engine.walk.model import FailedVisits

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from engine.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.checks.sites.targets import PageTarget
-from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic.log_fields import ABANDONED
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET
 from engine.topology.health import Availability
 from engine.topology.model import Site

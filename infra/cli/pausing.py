@@ -45,8 +45,6 @@ from infra.deploy.runner import user_at_host
 from infra.environments import Environment
 from infra.names import ResourceNames
 
-__all__ = ["EnvironmentPauser", "deployment_locks", "require_not_paused"]
-
 STEP_TIMEOUT_S = 900.0
 """Timeout per step.
 

@@ -44,8 +44,6 @@ from infra.screens.tunnel import (
 )
 from infra.target import WrongTarget
 
-__all__ = ["connect_to_deployment", "manual_steps"]
-
 TERMINATE_TIMEOUT_S = 5.0
 """Time that a UI client gets to exit after SIGTERM."""
 

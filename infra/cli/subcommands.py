@@ -40,7 +40,6 @@ from infra.target import WrongTarget
 if TYPE_CHECKING:
     from infra.deploy.runner import ApprovalPrompt, DeploymentRequest
 
-__all__ = ["run_subcommand"]
 
 EXIT_AWAITING_APPROVAL = 3
 """Exit code when the plan is waiting for approval."""

@@ -18,8 +18,6 @@ from botocore.exceptions import BotoCoreError, ClientError
 from infra.deploy.local_lock import DeployLockHeld, DeployLockHolder, describe_holder, read_holder
 from infra.target import AwsClient
 
-__all__ = ["AccountLock"]
-
 STALE_S = 90.0
 RENEW_S = 20.0
 

@@ -22,17 +22,6 @@ from engine.core.io.command_output import parse_json_output
 from engine.core.io.files import atomic_directory
 from infra.target import AwsClient
 
-__all__ = [
-    "AssemblyStack",
-    "KnownGoodRecord",
-    "assembly_digest",
-    "build_of",
-    "download_known_good",
-    "stacks_of",
-    "template_of",
-    "upload_known_good",
-]
-
 MAX_ARCHIVE_BYTES = 256 << 20
 """Maximum size of an assembly, packed or unpacked.
 

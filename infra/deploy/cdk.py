@@ -15,8 +15,6 @@ from engine.core.process.parent_watch import die_with_parent_hook
 from infra.deploy.source import REPOSITORY
 from infra.tools import cdk_command, node_binary
 
-__all__ = ["CdkFailed", "CdkRunner"]
-
 QUIET_OPTIONS = ("--no-color", "--ci", "--no-notices")
 COMMAND_TIMEOUT_S = 3600.0
 TAIL_LINES = 12

@@ -8,8 +8,6 @@ from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.environments import DataRemovalPolicy
 from infra.names import ResourceNames
 
-__all__ = ["empty_buckets", "stop_tunnels"]
-
 
 def stop_tunnels(
     cloud: AwsAccountClient, names: ResourceNames, tell: Callable[[str], None]

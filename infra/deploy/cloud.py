@@ -20,8 +20,6 @@ from infra.deploy.progress import ResourceEvent
 from infra.deploy.stack_status import StackRecoveryAction, StackStatus, recovery_action
 from infra.target import AwsClient
 
-__all__ = ["AwsAccountClient", "CloudFailed"]
-
 MAX_ATTEMPTS = 10
 SETTLE_TIMEOUT_S = 3600.0
 """Maximum wait for a stack.

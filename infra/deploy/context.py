@@ -36,16 +36,6 @@ from infra.localaws import find_local_aws, start_local_aws, stop_local_aws
 from infra.operator_key import local_operator_entry, with_first_operators
 from infra.target import WrongTarget, confirm_target, describe_target
 
-__all__ = [
-    "CurrentDeployment",
-    "DeploymentContext",
-    "check_health_and_drift",
-    "connect_to_account",
-    "current_deployment",
-    "open_deployment_context",
-    "stop_emulator",
-]
-
 
 class DeploymentContext(NamedTuple):
     """The AWS client and the runner that a deployment run needs."""

@@ -13,8 +13,6 @@ from typing import Any
 from infra.account_facts import PLAN_METADATA_KEY
 from infra.deploy.plan import CostItem
 
-__all__ = ["MONTHLY_PRICES_USD", "cost_breakdown", "idle_cost_usd"]
-
 HOURS_PER_MONTH = 730
 VCPU_HOUR_USD = 0.04048
 GIB_HOUR_USD = 0.004445

@@ -26,8 +26,6 @@ from infra.deploy.status_row import environment_row, unavailable_row
 from infra.environments import NAMES
 from infra.target import describe_target
 
-__all__ = ["LocalDeployer"]
-
 POLL_INTERVAL_S = 0.5
 IDLE_POLL_INTERVAL_S = 60.0
 """Only UI clients show the status, and the engine is not idle while one is connected."""

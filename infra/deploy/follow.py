@@ -8,8 +8,6 @@ from infra.deploy.journal import DeployProgress
 from infra.deploy.progress import ResourceEvent, StackProgress, estimate_remaining_s
 from infra.deploy.stack_status import StackStatus, is_in_progress
 
-__all__ = ["StackEventFollower"]
-
 CLOCK_SKEW_S = 2.0
 """Tolerated difference between CloudFormation's clock and the local one."""
 

@@ -14,18 +14,6 @@ from infra.deploy.plan import (
 )
 from infra.deploy.run import DeployCheckResult, DeployCheckVerdict, DeployPhase, DeployRunState
 
-__all__ = [
-    "GLYPHS",
-    "cost_lines",
-    "finding_line",
-    "paused_cost_lines",
-    "plan_lines",
-    "progress_line",
-    "run_line",
-    "summarise_checks",
-    "transition_line",
-]
-
 GLYPHS = {
     DeployCheckVerdict.OK: "●",
     DeployCheckVerdict.DEGRADED: "▲",

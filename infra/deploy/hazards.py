@@ -26,8 +26,6 @@ from infra.deploy.usage_prices import usage_price_lines
 from infra.environments import AccountSettings
 from infra.names import HARNESS_RESOURCE_TYPE
 
-__all__ = ["cost_of", "hazards_of", "ineffective_settings"]
-
 STATEFUL_TYPES = (
     "AWS::DynamoDB::",
     "AWS::S3::Bucket",

@@ -19,14 +19,6 @@ from engine.core.io.files import replace_file
 from infra.deploy.machine import InvalidDeployTransition, replay_events
 from infra.deploy.run import AnyDeployEvent, DeployRunState
 
-__all__ = [
-    "DeployJournalLine",
-    "DeployProgress",
-    "DeployRunDirectory",
-    "DeployRunStore",
-    "default_root",
-]
-
 MAX_JOURNAL_BYTES = 8 << 20
 """Maximum size of a journal. A deployment of 200 resources writes a few hundred kilobytes."""
 MAX_KEPT_RUNS = 200

@@ -33,8 +33,6 @@ from infra.deploy.run import (
 )
 from infra.target import AwsClient
 
-__all__ = ["KnownGoodStore"]
-
 TOOLKIT_STACK = "CDKToolkit"
 
 

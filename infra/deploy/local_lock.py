@@ -11,15 +11,6 @@ from pathlib import Path
 
 import msgspec
 
-__all__ = [
-    "DeployLockHeld",
-    "DeployLockHolder",
-    "describe_holder",
-    "holder_of",
-    "local_lock",
-    "read_holder",
-]
-
 
 class DeployLockHolder(msgspec.Struct, frozen=True):
     """The process that holds a deployment lock."""

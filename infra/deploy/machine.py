@@ -34,26 +34,6 @@ from infra.deploy.run import (
     PreflightCompleted,
 )
 
-__all__ = [
-    "MAX_ROLLBACKS",
-    "ApplyStacks",
-    "CheckHealth",
-    "DeployAction",
-    "DestroyStacks",
-    "InvalidDeployTransition",
-    "MakePlan",
-    "RequestPlanApproval",
-    "RollBackToKnownGood",
-    "RunFinished",
-    "RunPreflight",
-    "SynthesiseAssembly",
-    "WatchAlarms",
-    "apply_event",
-    "initial_state",
-    "next_action",
-    "replay_events",
-]
-
 MAX_ROLLBACKS = 2
 """Maximum rollback attempts.
 

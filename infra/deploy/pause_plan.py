@@ -13,16 +13,6 @@ from typing import Any, NamedTuple
 
 from infra.deploy.cost import GATEWAY, SERVICE
 
-__all__ = [
-    "EcsWorkload",
-    "PauseState",
-    "PauseStep",
-    "pause_state_of",
-    "pause_steps",
-    "without_gateways",
-    "workloads_of",
-]
-
 Template = dict[str, Any]
 _STOP_ORDER = (
     ("engine and agents", frozenset({"engine", "agent"})),

@@ -10,8 +10,6 @@ import json
 from collections.abc import Iterator
 from typing import Any
 
-__all__ = ["broadened_permissions", "granted_permissions"]
-
 _POLICY_PROPERTIES = ("PolicyDocument", "AssumeRolePolicyDocument", "KeyPolicy", "ResourcePolicy")
 """Resource properties that contain a policy document."""
 _MANAGED = "ManagedPolicyArns"

@@ -12,18 +12,6 @@ import msgspec
 
 from engine.core.codec import digest_of
 
-__all__ = [
-    "CostItem",
-    "DeployPlan",
-    "Hazard",
-    "HazardLevel",
-    "IdleCostEstimate",
-    "PlannedResourceChange",
-    "StackPlan",
-    "changes_of",
-    "deploy_plan_digest",
-]
-
 
 class HazardLevel(StrEnum):
     """The severity of a hazard."""

@@ -12,14 +12,6 @@ from infra.deploy.template_diff import changes_between
 from infra.environments import Environment
 from infra.target import describe_target
 
-__all__ = [
-    "change_set_name",
-    "plan_from_templates",
-    "read_plan",
-    "rollback_change_set_name",
-    "stack_names",
-]
-
 Template = dict[str, Any]
 
 

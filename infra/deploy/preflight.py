@@ -25,8 +25,6 @@ from infra.stacks.account_wide import account_settings_problem
 from infra.target import WrongTarget, confirm_target
 from infra.tools import cdk_version, node_binary
 
-__all__ = ["PreflightContext", "run_preflight_checks", "swarm_settings_problem"]
-
 MIN_FREE_BYTES = 512 << 20
 MIN_BOOTSTRAP_VERSION = 6
 """The oldest bootstrap version that the default synthesiser of CDK v2 supports."""

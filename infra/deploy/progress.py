@@ -2,8 +2,6 @@
 
 from dataclasses import dataclass, field
 
-__all__ = ["ResourceEvent", "StackProgress", "estimate_remaining_s"]
-
 _STACK = "AWS::CloudFormation::Stack"
 TYPICAL_DURATION_S = {
     "AWS::EC2::NatGateway": 100.0,

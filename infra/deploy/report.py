@@ -7,8 +7,6 @@ from engine.core.installation import COMMAND
 from infra.deploy.journal import DeployRunStore
 from infra.deploy.run import DeployCheckResult
 
-__all__ = ["HealthReport", "read_report"]
-
 
 class HealthReport(msgspec.Struct, frozen=True):
     """The results of one run of the health checks."""

@@ -8,28 +8,6 @@ from enum import StrEnum
 
 import msgspec
 
-__all__ = [
-    "FINAL_PHASES",
-    "PRE_CHANGE_PHASES",
-    "AnyDeployEvent",
-    "AssemblySynthesised",
-    "BakeCompleted",
-    "DeployApproved",
-    "DeployCheckResult",
-    "DeployCheckVerdict",
-    "DeployEvent",
-    "DeployHealthChecked",
-    "DeployKind",
-    "DeployPhase",
-    "DeployPlanned",
-    "DeployRunState",
-    "DeployStarted",
-    "DeployStepFailed",
-    "DeployStepSucceeded",
-    "DeployStopped",
-    "PreflightCompleted",
-]
-
 
 class DeployKind(StrEnum):
     """The operation that a deployment run performs."""

@@ -18,8 +18,6 @@ from engine.llm.prompt import sanitize_text
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.names import RUNBOOKS_PREFIX, ResourceNames
 
-__all__ = ["KnowledgeBaseTarget", "publish_runbooks", "sync_runbooks"]
-
 INDEX_KEY = "runbooks.json"
 """Key of the index in the archive bucket, which maps each uploaded runbook's name to its digest."""
 

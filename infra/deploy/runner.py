@@ -54,8 +54,6 @@ from infra.deploy.steps import DeployStepExecutor
 from infra.environments import DeployApprovalPolicy, Environment
 from infra.target import describe_target
 
-__all__ = ["ApprovalPrompt", "DeploymentRequest", "DeploymentRunner", "user_at_host"]
-
 MIN_DIGEST_DIGITS = 12
 """Minimum number of digits of the plan's digest that an approval must give."""
 _EXTERNAL_ERRORS = (CdkFailed, Malformed, ClientError, BotoCoreError)

@@ -7,8 +7,6 @@ from typing import NamedTuple
 
 from engine.core.installation import INSTALLED
 
-__all__ = ["REPOSITORY", "SourceRevision", "source_of"]
-
 REPOSITORY = Path(__file__).resolve().parents[2]
 DEPLOYED_PATHS = (
     "engine",

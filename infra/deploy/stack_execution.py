@@ -19,8 +19,6 @@ from infra.deploy.stack_status import (
     startable_stacks,
 )
 
-__all__ = ["delete_stacks", "execute_change_sets"]
-
 
 def execute_change_sets(
     cloud: AwsAccountClient,

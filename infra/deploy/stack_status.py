@@ -7,17 +7,6 @@ from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
-__all__ = [
-    "ApplyStatus",
-    "StackRecoveryAction",
-    "StackStatus",
-    "evaluate_apply",
-    "is_in_progress",
-    "recovery_action",
-    "removable_stacks",
-    "startable_stacks",
-]
-
 ROLLED_BACK = frozenset(
     {"UPDATE_ROLLBACK_COMPLETE", "ROLLBACK_COMPLETE", "IMPORT_ROLLBACK_COMPLETE"}
 )

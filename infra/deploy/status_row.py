@@ -18,8 +18,6 @@ from infra.deploy.plan import DeployPlan, HazardLevel
 from infra.deploy.report import HealthReport, read_report
 from infra.deploy.run import DeployCheckResult, DeployCheckVerdict, DeployPhase, DeployRunState
 
-__all__ = ["environment_row", "unavailable_row"]
-
 SHOWN_RUNS = 12
 SHOWN_HAZARDS = 40
 EMULATED = "local"

@@ -59,8 +59,6 @@ from infra.deploy.stack_status import StackRecoveryAction, recovery_action
 from infra.environments import Environment
 from infra.names import PREFIX, ResourceNames
 
-__all__ = ["DeployStepExecutor", "DeploymentSpec"]
-
 ALARMS_EVERY_S = 2.0
 MAX_STACKS = 16
 

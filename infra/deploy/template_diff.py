@@ -9,8 +9,6 @@ from typing import Any
 
 from infra.deploy.plan import PlannedResourceChange
 
-__all__ = ["changes_between"]
-
 Template = dict[str, Any]
 SKIPPED_ATTRIBUTES = frozenset({"Metadata", "DependsOn", "Properties"})
 """Resource attributes that do not change a resource, or that are compared property by property."""

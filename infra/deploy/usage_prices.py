@@ -9,8 +9,6 @@ from typing import Any
 from engine.llm.prices import GUARDRAIL, Price, price_of
 from infra.names import HARNESS_RESOURCE_TYPE, LLM_METADATA_KEY
 
-__all__ = ["usage_price_lines"]
-
 _CHARACTERS_PER_TOKEN = 4
 _VECTOR_STORE_PRICES = {
     "S3_VECTORS": "0.06 USD per GB-month in S3, 2.50 USD per million searches",

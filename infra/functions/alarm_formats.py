@@ -9,8 +9,6 @@ import json
 from collections.abc import Mapping
 from datetime import datetime
 
-__all__ = ["InvalidAlarmPayload", "parse_alarms"]
-
 STATES = ("ALARM", "OK", "INSUFFICIENT_DATA")
 SERVICE_LABELS = ("service", "service_name", "app", "deployment", "container", "job")
 """The labels that can name a Prometheus alert's service. The first one present is used."""

@@ -8,8 +8,6 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["ApiGatewayEvent", "body_of", "header_value", "json_response"]
-
 ApiGatewayEvent = Mapping[str, Any]
 """An API Gateway event as JSON, in payload format 2.0."""
 

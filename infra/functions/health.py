@@ -13,8 +13,6 @@ from collections.abc import Callable
 from infra.functions.event import ApiGatewayEvent, json_response
 from infra.functions.heartbeat import dynamodb, last_heartbeat_ms
 
-__all__ = ["handler"]
-
 
 def handler(_event: ApiGatewayEvent, _context: object) -> dict[str, object]:
     """Run the checks and return the health of the whole environment."""

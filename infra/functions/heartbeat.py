@@ -4,8 +4,6 @@ import os
 from functools import cache
 from typing import Any
 
-__all__ = ["dynamodb", "last_heartbeat_ms"]
-
 KEY = {"key": {"S": "heartbeat/engine"}}
 
 

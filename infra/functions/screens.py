@@ -12,8 +12,6 @@ from infra.functions.event import ApiGatewayEvent, header_value
 from infra.functions.heartbeat import last_heartbeat_ms
 from infra.functions.secret import is_valid_token
 
-__all__ = ["handler"]
-
 CONNECTION_TTL_S = 2 * 3600
 """API Gateway closes every connection after two hours."""
 MAX_MESSAGE_LENGTH = 4096

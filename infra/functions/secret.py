@@ -5,8 +5,6 @@ import hmac
 import os
 from functools import cache
 
-__all__ = ["has_valid_signature", "is_valid_token", "request_signature"]
-
 MAX_AGE_S = 300
 """Maximum age of a signed request. An older one is rejected as a replay."""
 

@@ -13,8 +13,6 @@ from infra.functions.alarm_formats import InvalidAlarmPayload, parse_alarms
 from infra.functions.event import ApiGatewayEvent, body_of, header_value, json_response
 from infra.functions.secret import has_valid_signature
 
-__all__ = ["handler"]
-
 MAX_BODY_BYTES = 128 * 1024
 """Maximum body size. SNS accepts 256 KiB, and JSON grows when it is nested in JSON."""
 

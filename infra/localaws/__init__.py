@@ -6,9 +6,9 @@ Most code needs only ``LocalAws``::
         subprocess.run([...], env={**os.environ, **local.environment()})
 """
 
+from infra.localaws.launch import LocalAwsFailed
 from infra.localaws.local import (
     LocalAws,
-    LocalAwsFailed,
     RunningEmulator,
     find_local_aws,
     start_local_aws,

@@ -17,15 +17,6 @@ from urllib.parse import parse_qs
 from engine.core.io.files import replace_file
 from engine.core.net.access import ListenConfig
 
-__all__ = [
-    "TOKEN_HEADER",
-    "EmulatorRequestInfo",
-    "new_token",
-    "rejection_reason",
-    "token_of",
-    "with_token_auth",
-]
-
 TOKEN_HEADER = "x-amz-security-token"  # noqa: S105 - not a secret
 """The header that carries the token. Presigned URLs carry it as a query parameter."""
 HEALTH_PATH = "/_ministack/health"

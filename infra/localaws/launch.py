@@ -17,8 +17,6 @@ import msgspec
 from engine.core.process.parent_watch import die_with_parent_hook
 from infra.localaws.auth import new_token
 
-__all__ = ["LOG", "EmulatorLaunch", "LocalAwsFailed"]
-
 READY_TIMEOUT_S = 60.0
 """Startup timeout. Startup takes about a second on an idle machine (measured 0.8-1.1 s)."""
 LOG = "emulator.log"

@@ -27,15 +27,6 @@ from infra.localaws.processes import kill_all_in
 from infra.target import AwsClient
 from infra.tools import node_binary
 
-__all__ = [
-    "LocalAws",
-    "LocalAwsFailed",
-    "RunningEmulator",
-    "find_local_aws",
-    "start_local_aws",
-    "stop_local_aws",
-]
-
 REGION = "us-east-1"
 STOP_GRACE_S = 3.0
 """Time between SIGTERM and SIGKILL.

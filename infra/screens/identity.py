@@ -22,15 +22,6 @@ from infra.environments import ACCOUNTS_FILE, NAMES, Environment
 from infra.names import ResourceNames
 from infra.operator_key import local_operator_entry
 
-__all__ = [
-    "DeployedEngineIdentity",
-    "EngineNotDeployed",
-    "operator_setup_hint",
-    "read_engine_identity",
-    "register_engine",
-    "tunnel_port",
-]
-
 MAX_HEARTBEAT_AGE_S = 60.0
 """Maximum heartbeat age, the same as in the health check. A live engine sends one every 15 s."""
 FIRST_PORT = 8710

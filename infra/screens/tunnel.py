@@ -27,17 +27,6 @@ from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.names import PORT_FORWARDING_DOCUMENT, STREAM_PORT, ResourceNames
 from infra.target import AwsClient
 
-__all__ = [
-    "PLUGIN",
-    "PortForwardingSession",
-    "TunnelNetwork",
-    "find_tunnel_network",
-    "open_tunnel",
-    "require_plugin",
-    "run_task_request",
-    "start_session_request",
-]
-
 PLUGIN = "session-manager-plugin"
 PLUGIN_PAGE = (
     "https://docs.aws.amazon.com/systems-manager/latest/userguide/"

@@ -12,8 +12,6 @@ from botocore.exceptions import ClientError
 from infra.environments import Environment
 from infra.names import ResourceNames
 
-__all__ = ["GITHUB", "account_settings_problem", "singleton_problem"]
-
 GITHUB = "token.actions.githubusercontent.com"
 AwsClient = Any
 """boto3 creates its client classes at run time, so there is no static type."""

@@ -18,8 +18,6 @@ from infra.stacks.security import SecurityStack
 from infra.stacks.storage import StorageStack
 from infra.stacks.streams import StreamsStack, log_retention
 
-__all__ = ["ApiStack", "build_api"]
-
 WEBSOCKET_STAGE = "live"
 REQUESTS_PER_S = 50
 BURST = 100

@@ -9,8 +9,6 @@ from infra.stacks.knowledge import build_knowledge
 from infra.stacks.security import SecurityStack
 from infra.stacks.storage import StorageStack
 
-__all__ = ["BedrockStack", "build_bedrock"]
-
 
 @dataclass(frozen=True)
 class BedrockStack:

@@ -8,8 +8,6 @@ or an unused row.
 from enum import StrEnum
 from typing import NamedTuple
 
-__all__ = ["CALLS", "HARNESS_ACTIONS", "INDIRECT_CALLS", "AwsCallGroup", "AwsResourceScope"]
-
 
 class AwsResourceScope(StrEnum):
     """The kind of resource that an AWS call accesses."""

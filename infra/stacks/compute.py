@@ -33,8 +33,6 @@ from infra.stacks.security import SecurityStack
 from infra.stacks.streams import log_retention
 from infra.staging import IMAGE_USER_SETTINGS
 
-__all__ = ["BUS_SERVERS", "ComputeStack", "build_compute", "image_of"]
-
 BUS_SERVERS = ("bus-1", "bus-2", "bus-3")
 """Three servers, so that the bus keeps working while one is lost or replaced."""
 BUS = "bus"

@@ -14,8 +14,6 @@ from constructs import IConstruct
 from infra.environments import DataRemovalPolicy, Environment
 from infra.names import ResourceNames
 
-__all__ = ["StackContext", "bedrock_principal", "suppress_rule"]
-
 
 @dataclass(frozen=True)
 class StackContext:

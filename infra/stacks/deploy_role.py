@@ -16,8 +16,6 @@ from infra.stacks.calls import HARNESS_ACTIONS, AwsResourceScope
 from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.resource_scopes import DISCOVERY_REASON, resource_scopes_for
 
-__all__ = ["build_deploy_role", "oidc_subjects"]
-
 BOOTSTRAP_PREFIX = "cdk-hnb659fds"
 """The name prefix of all CDK bootstrap resources."""
 _PLANNING_READS = (

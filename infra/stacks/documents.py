@@ -13,8 +13,6 @@ from aws_cdk import aws_ssm as ssm
 from infra.stacks.context import StackContext
 from infra.stacks.monitoring import MonitoringStack
 
-__all__ = ["DOCUMENTS", "SsmCommandDocument", "build_documents"]
-
 UNIT_PATTERN = "[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,63}"
 """Pattern for a systemd unit name. It cannot start with a hyphen like an option."""
 

@@ -11,8 +11,6 @@ from aws_cdk import aws_logs as logs
 from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.streams import log_retention
 
-__all__ = ["add_function"]
-
 
 def add_function(
     part: StackContext,

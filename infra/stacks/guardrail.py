@@ -9,8 +9,6 @@ from aws_cdk import aws_bedrock as bedrock
 from infra.stacks.context import StackContext
 from infra.stacks.security import SecurityStack
 
-__all__ = ["build_guardrail", "build_guardrail_version"]
-
 BLOCKED_DATA = ("AWS_ACCESS_KEY", "AWS_SECRET_KEY", "PASSWORD", "CREDIT_DEBIT_CARD_NUMBER")
 """Data types that are blocked in both prompts and responses."""
 MASKED_DATA = ("EMAIL", "PHONE", "NAME", "USERNAME", "IP_ADDRESS")

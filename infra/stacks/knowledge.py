@@ -22,8 +22,6 @@ from infra.stacks.search import (
 from infra.stacks.security import SecurityStack
 from infra.stacks.vectors import VECTOR_ACTIONS, build_vectors, vectors_arn
 
-__all__ = ["build_knowledge"]
-
 
 def build_knowledge(
     part: StackContext, stack: cdk.Stack, security: SecurityStack

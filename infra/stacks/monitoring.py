@@ -19,8 +19,6 @@ from infra.names import ResourceNames
 from infra.stacks.context import StackContext
 from infra.stacks.streams import StreamsStack
 
-__all__ = ["METRICS", "UNHEALTHY", "MonitoringStack", "build_monitoring"]
-
 METRICS = NAMESPACE
 """The CloudWatch namespace of this project's metrics."""
 UNHEALTHY = "Unhealthy"

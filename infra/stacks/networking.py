@@ -15,15 +15,6 @@ from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.security import SecurityStack
 from infra.stacks.streams import log_retention
 
-__all__ = [
-    "BUS_CLIENT_PORT",
-    "BUS_ROUTE_PORT",
-    "FREEZE_PORT",
-    "NFS_PORT",
-    "NetworkingStack",
-    "build_networking",
-]
-
 BUS_CLIENT_PORT = 4222
 BUS_ROUTE_PORT = 6222
 FREEZE_PORT = 4230

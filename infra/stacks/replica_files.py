@@ -17,8 +17,6 @@ from infra.stacks.context import StackContext
 from infra.stacks.networking import NetworkingStack
 from infra.stacks.security import SecurityStack
 
-__all__ = ["PRIVATE_DIR", "SHARED_DIR", "ReplicaFiles", "build_files"]
-
 SHARED_DIR = "/var/lib/incident-commander/run"
 """The directory that all components share: genesis, public keys and settings. It has no secrets."""
 PRIVATE_DIR = "/var/lib/incident-commander/own"

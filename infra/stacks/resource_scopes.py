@@ -9,8 +9,6 @@ from infra.llm_access import required_model_access
 from infra.names import ResourceNames
 from infra.stacks.calls import AwsResourceScope
 
-__all__ = ["DISCOVERY_REASON", "MANAGED_TAG", "IamResourceScope", "resource_scopes_for"]
-
 DISCOVERY_REASON = "Read-only access to resources that discovery has yet to find"
 _NOT_IN_SINGLE_TASK = frozenset(
     {

@@ -18,9 +18,7 @@ from engine.integrations.aws.rights import read_policy
 from infra.names import ResourceNames
 from infra.stacks.calls import CALLS, INDIRECT_CALLS
 from infra.stacks.context import StackContext, suppress_rule
-from infra.stacks.resource_scopes import DISCOVERY_REASON, MANAGED_TAG, resource_scopes_for
-
-__all__ = ["MANAGED_TAG", "ROLES", "IamRoleSpec", "build_roles"]
+from infra.stacks.resource_scopes import DISCOVERY_REASON, resource_scopes_for
 
 _WILDCARD_REASONS = {
     "ec2:CreateTags": "The condition allows tags only on what a launch creates",

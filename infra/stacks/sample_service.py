@@ -15,8 +15,6 @@ from infra.stacks.networking import NetworkingStack
 from infra.stacks.security import SecurityStack
 from infra.stacks.streams import StreamsStack, log_retention
 
-__all__ = ["SERVICE", "build_sample_service"]
-
 SERVICE = "orders"
 IMAGE = "watched-service:local"
 """The image name that the emulator's launcher maps to ``lab.aws_emulator.watched_service``."""

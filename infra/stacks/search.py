@@ -11,15 +11,6 @@ from infra.models import EMBEDDING_DIMENSIONS
 from infra.stacks.context import StackContext
 from infra.stacks.security import SecurityStack
 
-__all__ = [
-    "INDEX",
-    "METADATA_FIELD",
-    "TEXT_FIELD",
-    "VECTOR_FIELD",
-    "OpenSearchResources",
-    "build_search",
-]
-
 INDEX = "runbooks"
 VECTOR_FIELD = "embedding"
 TEXT_FIELD = "text"

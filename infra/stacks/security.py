@@ -10,8 +10,6 @@ from infra.stacks.context import StackContext
 from infra.stacks.deploy_role import build_deploy_role
 from infra.stacks.roles import build_roles
 
-__all__ = ["SecurityStack", "build_security"]
-
 SERVICES_WITH_OUR_KEY = ("logs", "sns", "events", "cloudwatch", "sqs")
 """AWS services that use the KMS key directly, without one of this project's roles."""
 

@@ -9,8 +9,6 @@ from aws_cdk import aws_s3 as s3
 from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.security import SecurityStack
 
-__all__ = ["StorageStack", "build_storage"]
-
 LEDGER_HASH_KEY = "pk"
 """The partition key, which holds the cluster ID.
 

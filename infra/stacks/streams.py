@@ -15,8 +15,6 @@ from aws_cdk import aws_sqs as sqs
 from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.security import SecurityStack
 
-__all__ = ["StreamsStack", "build_streams"]
-
 EVENT_SOURCE = "incident-commander"
 ENGINE = "engine"
 """The engine's name among the consumers of alarm queues."""

@@ -22,8 +22,6 @@ from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.networking import NetworkingStack
 from infra.stacks.security import SecurityStack
 
-__all__ = ["LOCAL_IMAGE", "TASK_LIFETIME_S", "build_tunnel"]
-
 TASK_LIFETIME_S = 8 * 3600
 """The task exits after this long, in case it was abandoned, for example when the user's machine died."""
 LOCAL_IMAGE = "tunnel:local"

@@ -6,8 +6,6 @@ from aws_cdk import aws_s3vectors as s3vectors
 from infra.models import EMBEDDING_DIMENSIONS
 from infra.stacks.context import StackContext
 
-__all__ = ["VECTOR_ACTIONS", "build_vectors", "vectors_arn"]
-
 INDEX = "runbooks"
 NON_FILTERABLE_METADATA = ("AMAZON_BEDROCK_TEXT", "AMAZON_BEDROCK_METADATA")
 """The metadata that Bedrock stores with each vector. It is too long for S3 to filter on."""

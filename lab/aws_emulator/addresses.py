@@ -9,8 +9,6 @@ enforced.
 import re
 import threading
 
-__all__ = ["TaskAddresses"]
-
 EVERY_INTERFACE = re.compile(r"(?<![0-9.])0\.0\.0\.0(?![0-9.])")
 INTERNAL_NAME = re.compile(
     r"(?<![A-Za-z0-9.-])([a-z][a-z0-9-]*)\.[a-z0-9-]+\.internal(?![A-Za-z0-9.-])"

@@ -7,8 +7,6 @@ from types import ModuleType
 from lab.aws_emulator.addresses import TaskAddresses
 from lab.aws_emulator.launcher import DockerNotFound, Launcher, UnknownImage
 
-__all__ = ["install_docker"]
-
 
 def install_docker(folder: Path, addresses: TaskAddresses, token: str = "") -> Launcher:
     """Register a fake ``docker`` module in this process and return its launcher.

@@ -21,15 +21,6 @@ from lab.aws_emulator.ministack_hooks import (
     json_response,
 )
 
-__all__ = [
-    "BadParameters",
-    "DocumentContent",
-    "Documents",
-    "install",
-    "read_content",
-    "render_script",
-]
-
 SHELL = "AWS-RunShellScript"
 MAX_DOCUMENTS = 500
 MAX_CONTENT = 64 * 1024

@@ -24,8 +24,6 @@ from infra.localaws.processes import kill_all_in
 from lab.aws_emulator.addresses import TaskAddresses
 from lab.aws_emulator.spawner import SpawnRequest, spawn
 
-__all__ = ["DockerNotFound", "Launcher", "ProcessContainer", "UnknownImage"]
-
 REPOSITORY = Path(__file__).resolve().parents[2]
 MAX_EXITED_CONTAINERS = 64
 """Number of exited containers that are retained so that their exit codes can be queried."""

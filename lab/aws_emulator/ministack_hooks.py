@@ -19,20 +19,6 @@ from infra.target import AwsClient
 if TYPE_CHECKING:
     from botocore.awsrequest import AWSPreparedRequest, AWSResponse
 
-__all__ = [
-    "AwsJsonRequest",
-    "AwsJsonResponse",
-    "CreatedResource",
-    "Properties",
-    "ResourceHandler",
-    "add_binds",
-    "in_process_client",
-    "intercept",
-    "json_response",
-    "keep_services_running",
-    "register",
-    "require_token",
-]
 
 Properties = dict[str, Any]
 """A resource's properties as resolved by CloudFormation, as arbitrary JSON."""

@@ -11,8 +11,6 @@ from pathlib import Path
 from infra.environments import LOCAL_ACCOUNT
 from infra.localaws.auth import token_of
 
-__all__ = ["main", "settings"]
-
 
 def settings(folder: Path, port: int, name: str) -> dict[str, str]:
     """Return the environment variables that configure ministack, the AWS emulator.

@@ -15,8 +15,6 @@ from pathlib import Path
 
 from engine.core.process.parent_watch import die_with_parent_hook
 
-__all__ = ["SpawnRequest", "spawn"]
-
 
 @dataclass(frozen=True)
 class SpawnRequest:

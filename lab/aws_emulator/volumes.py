@@ -11,8 +11,6 @@ from typing import Any
 
 from lab.aws_emulator.ministack_hooks import add_binds, in_process_client
 
-__all__ = ["install", "path_of_access_point", "volume_directory"]
-
 
 def install(folder: Path) -> None:
     """Mount the EFS volumes of each ECS task definition as subdirectories of the given directory."""

@@ -8,8 +8,6 @@ from contextlib import contextmanager
 from lab.bench.figure import Figure
 from lab.bench.reference_work import REFERENCE_MS, ReferenceTimer, relative_to_reference
 
-__all__ = ["TIME_BUDGET_S", "BenchSession", "ProgressCallback"]
-
 TIME_BUDGET_S = 540.0
 """Time budget. A slow machine runs fewer rounds; one more minute is reserved for fixed work."""
 HEARTBEAT_S = 10.0

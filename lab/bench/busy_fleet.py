@@ -28,8 +28,6 @@ from lab.bench.figure import Figure
 from lab.bench.idle_cost import cpu_seconds, pss_mb
 from lab.bench.sent_telemetry import NAMES, lines, series, spans
 
-__all__ = ["bench"]
-
 READY_S = 90.0
 ACCEPT_TIMEOUT_S, RETRY_DELAY_S = 60.0, 0.25
 WARM_S, QUIET_S, MEASURED_S, FLOOD_S = 15, 15, 45, 20

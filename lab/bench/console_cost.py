@@ -12,8 +12,6 @@ from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 from lab.bench.many_fleets import MEASURED_S, SERVICES, WARM_S, fake_engines
 
-__all__ = ["bench"]
-
 TERMINAL_SIZE = (140, 45)
 TARGET_PERCENT = 4.0
 KEY_PRESSES = 50

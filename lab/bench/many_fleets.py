@@ -21,8 +21,6 @@ from engine.stream.wire import CommandReply, SignedCommand
 from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 
-__all__ = ["MEASURED_S", "SERVICES", "WARM_S", "bench", "fake_engines"]
-
 FLEETS, SERVICES = 50, 200
 """10,000 services in total."""
 WARM_S, MEASURED_S = 5, 15

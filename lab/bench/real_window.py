@@ -20,8 +20,6 @@ from lab.bench.subprocess_measurement import ProgressReporter, lower_is_better, 
 from lab.bench.virtual_screen import NoScreen, start_screen
 from lab.bench.window_frames import WindowFrameStats
 
-__all__ = ["real_window"]
-
 LEAK_TEST_FRAMES = 10_000
 COUNTED = 300
 SPEED_S = 12

@@ -12,8 +12,6 @@ import numpy as np
 
 from lab.bench.figure import Figure
 
-__all__ = ["REFERENCE_MS", "ReferenceTimer", "reference_workload", "relative_to_reference"]
-
 REFERENCE_MS = 4.5
 """CPU time of the reference workload on the machine for which the targets were set.
 

@@ -30,7 +30,6 @@ from engine.telemetry.sliding_window import SlidingWindow
 if TYPE_CHECKING:
     from engine.telemetry.records import Record
 
-__all__ = ["NAMES", "cores", "lines", "series", "spans"]
 
 AGENTS = 5
 """Each agent runs a detector. The engine ingests the same data without one."""

@@ -398,13 +398,3 @@ def rename_services(manifest: Manifest, names: dict[str, str]) -> Manifest:
     )
     calls = tuple(type(c)(name(c.caller), name(c.callee), c.protocol) for c in manifest.call)
     return Manifest(manifest.name, manifest.objective, services, calls, manifest.drillable)
-
-
-__all__ = [
-    "SHOP",
-    "START_MS",
-    "LinkImpairment",
-    "ServiceImpairment",
-    "SimulatedShop",
-    "rename_services",
-]

@@ -8,8 +8,6 @@ from collections.abc import Callable, Mapping
 from engine.core.process.parent_watch import die_with_parent_hook
 from lab.bench.figure import Figure
 
-__all__ = ["ProgressReporter", "lower_is_better", "run_measurement"]
-
 TIMEOUT_S = 300.0
 ProgressReporter = Callable[[str], None]
 """A callback that receives progress messages."""

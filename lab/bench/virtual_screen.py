@@ -7,8 +7,6 @@ import subprocess
 
 from engine.core.process.parent_watch import die_with_parent_hook
 
-__all__ = ["INSTALL_COMMAND", "NoScreen", "start_screen"]
-
 PACKAGES = "xvfb libxcb-cursor0 libxcb-icccm4 libxcb-image0 libxcb-keysyms1 libxkbcommon-x11-0"
 INSTALL_COMMAND = f"apt-get install --no-install-recommends {PACKAGES}"
 START_TIMEOUT_S = 20.0

@@ -6,7 +6,8 @@ which takes tens of milliseconds in production.
 
 from collections.abc import Callable, Iterator, Mapping
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.action_catalogue import catalogue_digest
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.fleet_manifest import Manifest

@@ -20,7 +20,6 @@ from lab.harness.table import format_table
 if TYPE_CHECKING:
     from lab.aws_account.player import Score
 
-__all__ = ["add_arguments", "run"]
 
 ROUND_TIMEOUT_S = 1_800
 

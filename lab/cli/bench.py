@@ -24,8 +24,6 @@ from lab.harness.results import (
 )
 from lab.harness.runner import interruptible
 
-__all__ = ["add_arguments", "run"]
-
 MAX_COUNT = 15_000
 """Each UI client needs a file descriptor, and many systems allow 20,000 per process."""
 STARTS = 3

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from lab.soak.progress import SoakProgressFile, SoakScenarioResult
     from lab.soak.scenarios import BuiltinSoakScenario, CustomSoakScenario, SoakTestConfig
 
-__all__ = ["add_arguments", "run"]
 
 READY_TIMEOUT_S = 60.0
 """Time to wait for a newly started swarm to become ready."""

@@ -37,8 +37,6 @@ from engine.core.process.instance_lock import acquire_instance_lock
 from lab.harness.results import machine, write_json
 from lab.harness.runner import interruptible
 
-__all__ = ["AGENT_FAULTS", "add_arguments", "byzantine_agent_of", "run", "swarm_size_for"]
-
 RESPONDERS = ("swarm", "rulebook", "runbook", "restart", "off")
 
 

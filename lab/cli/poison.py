@@ -26,8 +26,6 @@ from engine.llm.settings import LlmConfig, read_llm_config
 from lab.bench import poison
 from lab.bench.poison_texts import InjectionText, generate_injections
 
-__all__ = ["run_poison"]
-
 REAL_LLM_TEXTS = 20
 """Number of texts sent to a real LLM, kept low because each answer takes time and may cost money."""
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from pathlib import Path
 
-from engine.cli.program import VERSION
+from engine import VERSION
 from engine.core.codec import Malformed
 from engine.incidents.recording_export import RecordingSource
 from engine.recording.file import SUFFIX, write_recording

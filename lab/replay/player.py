@@ -14,8 +14,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.agents.detecting_window import create_window
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
 from engine.agents.planning_schedule import ATTENTION_MS, PlanningSchedule
+from engine.agents.stopwatch import Now
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.codec import Malformed
 from engine.core.types import AgentId, AuthorId, IncidentKey, LedgerEntry, Operation

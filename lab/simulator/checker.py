@@ -15,8 +15,6 @@ from lab.simulator.members import Members
 from lab.simulator.reference_machine import ReferenceStateMachine
 from lab.simulator.violation import Violation
 
-__all__ = ["Checker", "Violation"]
-
 _ON_SLOTS = frozenset({"pre-prepare", "prepare", "commit"})
 
 

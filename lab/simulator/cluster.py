@@ -16,8 +16,6 @@ from lab.simulator.network import Network
 from lab.simulator.node import Node
 from lab.simulator.trace import Tracer
 
-__all__ = ["SETTINGS", "TICK_MS", "Network", "Node", "SimulatedCluster"]
-
 SETTINGS = ConsensusSettings(checkpoint_period=8, in_flight=4, batch_submissions=4)
 TICK_MS = 50
 

@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from engine.consensus.cluster.catalogues import NEWEST
-from engine.consensus.cluster.epoch_changes import claim
-from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.epoch_config import amendments_of, claim
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.consensus.cluster.genesis import ACTUATOR
@@ -43,10 +42,11 @@ from engine.core.types import (
     ServiceName,
 )
 from lab.simulator.adversary import FRAMING, TWO_ANSWERS
-from lab.simulator.cluster import TICK_MS, Node, SimulatedCluster
+from lab.simulator.cluster import TICK_MS, SimulatedCluster
 from lab.simulator.fleet import SimulatorFleet
 from lab.simulator.members import MANIFEST, OPERATOR, HashSigner
 from lab.simulator.network import Network
+from lab.simulator.node import Node
 from lab.simulator.outbox import Outbox
 from lab.simulator.scenario import FAULT_PHASE_MS, Item, Scenario, draw, initial_catalogue
 from lab.simulator.trace import Tracer

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from typing import Protocol
 
 from engine.consensus.clients import ClientTable
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.commit_certificate import check_entry
 from engine.consensus.effects import (
     AnyRecord,

@@ -4,7 +4,7 @@ It applies the agreed log and recounts all votes independently.
 """
 
 from engine.consensus.clients import ClientTable
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.settings import ConsensusSettings
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.codec import NO_DIGEST

@@ -16,10 +16,10 @@ from infra.environments import (
     DataRemovalPolicy,
     DeployApprovalPolicy,
     Environment,
-    ResourceSizes,
     load_environment,
     read_account_settings,
 )
+from infra.placement import ResourceSizes
 from tests.aws.conftest import OWNERS
 
 

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor import DoctorStatus, examine
+from engine.cli.doctor import examine
+from engine.cli.finding import DoctorStatus
 from engine.core.process import server_binaries
 
 REPOSITORY = Path(__file__).resolve().parents[2]

@@ -6,7 +6,8 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.core.codec import encode
 from engine.core.types import FleetReplaced, IncidentOpened, ServiceName

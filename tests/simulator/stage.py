@@ -7,7 +7,7 @@ the scenario keeps it, and the scenario signs with its key.
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from engine.consensus.cluster.epoch_changes import claim
+from engine.consensus.cluster.epoch_config import claim
 from engine.consensus.committee import FrameRejected
 from engine.consensus.evidence import ByzantineEvidence, verify_evidence
 from engine.consensus.messages import (
@@ -32,9 +32,11 @@ from engine.core.types import (
     Signed,
     Submission,
 )
-from lab.simulator.checker import Checker, Violation
-from lab.simulator.cluster import SETTINGS, Node, SimulatedCluster
+from lab.simulator.checker import Checker
+from lab.simulator.cluster import SETTINGS, SimulatedCluster
 from lab.simulator.members import OPERATOR, Members
+from lab.simulator.node import Node
+from lab.simulator.violation import Violation
 from tests.unit.consensus.speaking import Speaker
 
 Rule = Callable[[int, int, bytes], bytes | None]

@@ -15,10 +15,11 @@ from engine.consensus.messages import (
     encode_packet,
 )
 from engine.core.codec import encode
-from lab.simulator.checker import Violation
-from lab.simulator.cluster import Node, SimulatedCluster
+from lab.simulator.cluster import SimulatedCluster
 from lab.simulator.fault_simulation import FaultSimulation
 from lab.simulator.members import OPERATOR
+from lab.simulator.node import Node
+from lab.simulator.violation import Violation
 from tests.forgery import with_forged_signature
 from tests.unit.consensus.speaking import Speaker
 

@@ -5,9 +5,9 @@ import pytest
 from engine.consensus.checkpoint import ReplicaDiverged
 from engine.consensus.messages import PrePrepare, ProposalPacket
 from engine.consensus.ordering import NormalCaseProtocol
-from lab.simulator.checker import Violation
-from lab.simulator.cluster import Node
 from lab.simulator.fault_simulation import FaultSimulation
+from lab.simulator.node import Node
+from lab.simulator.violation import Violation
 from tests.simulator.mutants import (
     MUTANTS,
     OWN_KILLERS,

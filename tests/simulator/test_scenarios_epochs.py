@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.effects import EpochStartProof, Event, PacketTrace, Receive
 from engine.consensus.epoch_proof import next_committee

@@ -24,13 +24,6 @@ from controlroom.shared.row_accessors import deploy_failed, split_health
 from engine.stream.labels import drift_label
 from engine.stream.state import DeployRow, Health, LlmCosts, ScreenState
 
-__all__ = [
-    "cost_lines",
-    "environment_lines",
-    "list_lines",
-    "run_lines",
-]
-
 _COLUMNS = (
     Column("environment", 12, 9),
     Column("health", 9, 8),

@@ -19,8 +19,6 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared.fleets import URGENCY_LABELS, FleetRow, FleetUrgency
 
-__all__ = ["fleets_lines", "fleets_top", "other_fleets_line"]
-
 _ROLES = {
     FleetUrgency.HURTS: TextRole.BROKEN,
     FleetUrgency.ASKS: TextRole.BROKEN,

@@ -6,8 +6,6 @@ from controlroom.console.draw.text import GLYPHS, clean, clock
 from engine.stream.labels import source_label
 from engine.stream.state import CHECK_SOURCE_PREFIX, ScreenState, ServiceRow, SourceRow, WarningRow
 
-__all__ = ["sources_text"]
-
 NO_SOURCES_TEXT = "this is the demo fleet: the agents collect all telemetry directly"
 
 

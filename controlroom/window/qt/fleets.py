@@ -18,8 +18,6 @@ from controlroom.shared.fleets import URGENCY_LABELS, FleetRow
 from controlroom.window.qt.fonts import load_fonts
 from controlroom.window.qt.style import SHEET
 
-__all__ = ["FleetsWindow", "run_fleets"]
-
 REFRESH_MS = 500
 STOP_TIMEOUT_S = 3.0
 TITLES = ("status", "fleet", "since", "action needed", "summary")

@@ -19,7 +19,8 @@ from controlroom.window.qt.panels import Panels
 from controlroom.window.qt.style import SHEET
 from controlroom.window.qt.transport_bar import TransportBar
 from controlroom.window.scene.camera import SceneCamera
-from controlroom.window.scene.labels import labels, place_labels
+from controlroom.window.scene.label_layout import place_labels
+from controlroom.window.scene.labels import labels
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.offscreen import ANTIALIAS_SAMPLES, ImageArray, OffscreenRenderer
 from controlroom.window.session import Session

@@ -9,7 +9,7 @@ from PySide6.QtWidgets import QWidget
 from controlroom.window.cards import Card
 from controlroom.window.qt.painting import LabelPainter, ScratchPixmap, height_of, paint_card
 from controlroom.window.scene.camera import SceneCamera
-from controlroom.window.scene.labels import Label, PlacedLabel, place_labels
+from controlroom.window.scene.label_layout import Label, PlacedLabel, place_labels
 
 
 class LabelLayer(QWidget):

@@ -9,7 +9,7 @@ from PySide6.QtGui import QColor, QFontMetricsF, QPainter, QPen, QPixmap
 
 from controlroom.window.cards import Bar, Card, CardSpan, CardText, Row, Sparkline
 from controlroom.window.qt.fonts import BODY, LARGE, SMALL, font
-from controlroom.window.scene.labels import Label, PlacedLabel
+from controlroom.window.scene.label_layout import Label, PlacedLabel
 from controlroom.window.scene.palette import BAD, DIM, INK, OK, Colour
 
 PAD, LINE, LINE_LARGE, BAR_HEIGHT, SPARK_HEIGHT = 14, 20, 28, 28, 34

@@ -28,8 +28,6 @@ from controlroom.window.scene.label_layout import (
     MAX_LABELS,
     Label,
     LabelSide,
-    PlacedLabel,
-    place_labels,
 )
 from controlroom.window.scene.map_objects import kind_and_name
 from controlroom.window.scene.messages import MessageFate
@@ -51,8 +49,6 @@ from engine.stream.labels import phase_label
 from engine.stream.service_status import incident_note
 from engine.stream.state import AgentRow, Health, NodeRole, ServiceRow
 from engine.stream.system_map import status_of
-
-__all__ = ["Label", "PlacedLabel", "labels", "place_labels"]
 
 NAMED_PX = 11.0
 """In a large swarm, the on-screen radius from which an agent gets its own label."""

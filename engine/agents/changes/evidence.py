@@ -34,10 +34,10 @@ from engine.telemetry.probe_failures import (
     UNREACHABLE,
     status_reason,
 )
-from engine.telemetry.samples import HealthCheckResult
+from engine.telemetry.samples import USERS, HealthCheckResult
 from engine.telemetry.series import CounterInterval
 from engine.telemetry.severity import HIGH_SEVERITY, names_exception
-from engine.telemetry.sliding_window import CHECK_VALID_MS, USERS, Link, SlidingWindow
+from engine.telemetry.sliding_window import CHECK_VALID_MS, Link, SlidingWindow
 
 RECENT_MS = 30_000
 CRASH_MEMORY_MS = 60_000

@@ -20,7 +20,8 @@ from engine.symptoms.mute_targets import finding_target, findings_behind, sympto
 from engine.symptoms.recovery import ALARM_PERMILLE
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.probe_failures import PROBE
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.samples import USERS
+from engine.telemetry.sliding_window import SlidingWindow
 from engine.topology.health import Availability
 
 PROBE_FAILS_MS = 10_000

@@ -25,12 +25,8 @@ from engine.diagnosis.scope import split_off_services
 from engine.symptoms.clean_exits import has_quit_unmissed
 from engine.symptoms.probe_evidence import probe_passed_since
 from engine.symptoms.suppression import is_stopped
-from engine.telemetry.sliding_window import (
-    USERS,
-    SlidingWindow,
-    health_source_name,
-    probe_source_name,
-)
+from engine.telemetry.samples import USERS, health_source_name, probe_source_name
+from engine.telemetry.sliding_window import SlidingWindow
 
 DIGEST_BYTES = 8
 """Enough to distinguish the alerts of one service."""

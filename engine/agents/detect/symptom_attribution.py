@@ -39,7 +39,8 @@ from engine.symptoms.logged_causes import find_cause_line
 from engine.symptoms.recovery import is_external_caller
 from engine.symptoms.site_outages import services_behind
 from engine.symptoms.sustained_anomalies import onsets_ms
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.samples import USERS
+from engine.telemetry.sliding_window import SlidingWindow
 
 SYMPTOM_DELAY_MS = 15_000
 """Time within which a symptom appears to an agent that receives all telemetry every second."""

@@ -14,8 +14,6 @@ from engine.symptoms.logged_causes import NEW_LINE_MS
 from engine.symptoms.sustained_anomalies import find_sustained_anomalies
 from engine.telemetry.sliding_window import SlidingWindow
 
-__all__ = ["RELAYED_ONLY", "has_direct_evidence", "is_relayed_only"]
-
 RELAYED_ONLY = "the only evidence is relayed telemetry, which the agents cannot verify"
 """The reason for requiring approval when no agent has direct evidence."""
 RECENT_MS = 60_000

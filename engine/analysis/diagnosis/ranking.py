@@ -17,19 +17,10 @@ from engine.analysis.diagnosis.lines import line_reasons
 from engine.analysis.diagnosis.metrics import metric_evidence
 from engine.analysis.diagnosis.skipped_work import skipped_work_evidence
 from engine.analysis.diagnosis.spans import span_evidence
-from engine.analysis.diagnosis.topology import Callees, dependencies, topology
+from engine.analysis.diagnosis.topology import Callees, dependencies
 from engine.core.stats.bayes import softmax
 from engine.telemetry.context import ExternalPage
 from engine.telemetry.history import History
-
-__all__ = [
-    "RankedSuspect",
-    "Ranking",
-    "dependencies",
-    "gather_evidence",
-    "rank_suspects",
-    "topology",
-]
 
 EQUAL_WEIGHTS = dict.fromkeys(EvidenceKind, 1.0)
 """Equal weights, used as the reference when other weights are evaluated."""

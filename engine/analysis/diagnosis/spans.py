@@ -17,7 +17,8 @@ from engine.analysis.diagnosis.deviation import MIN_BASELINE_SAMPLES
 from engine.analysis.diagnosis.evidence import CauseEvidence, EvidenceKind, deviation_log_odds
 from engine.core.stats.sample import NORMAL_MAD
 from engine.telemetry.bins import BIN_S, Bin, Binned, tally
-from engine.telemetry.traces import Edge, TraceStatistics
+from engine.telemetry.span_join import Edge
+from engine.telemetry.traces import TraceStatistics
 
 RELATIVE_FLOOR = 0.1
 FLOOR_MS = 0.5

@@ -2,14 +2,12 @@
 
 import re
 
-from engine.analysis.diagnosis.diffs import DiffLine, changed_lines
+from engine.analysis.diagnosis.diffs import changed_lines
 from engine.assistant.ask.answer import CitedAnswer, Part, Statement
 from engine.core.types import FaultKind
 from engine.incidents.postmortem.model import Postmortem
 from engine.telemetry.known_causes import CAUSES, cause_in
 from engine.telemetry.templates import mask_variables
-
-__all__ = ["DiffLine", "changed_lines", "explain_diff", "explain_log_line"]
 
 MAX_SUSPECT_LINES = 3
 MAX_LINE_CHARACTERS = 120

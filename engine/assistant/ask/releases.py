@@ -9,8 +9,6 @@ from engine.core.types.changes import ChangeKind
 from engine.incidents.views.report import ProcessChange
 from engine.stream.changes import ShownChange
 
-__all__ = ["LiveRelease", "releases_in"]
-
 _NAME = re.compile(r"(?=.*\d)(?=.*\D).{3,}")
 """Matches names such as ``2.4.1``, ``v17`` and ``4f3efd4``.
 

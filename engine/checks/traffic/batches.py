@@ -13,13 +13,8 @@ from typing import Annotated, Protocol
 import msgspec
 
 from engine.checks.traffic.declared_formats import DeclaredLog
-from engine.checks.traffic.formats import (
-    FormatDetector,
-    FormatState,
-    Parser,
-    Request,
-    is_successful_request,
-)
+from engine.checks.traffic.formats import FormatDetector, FormatState, is_successful_request
+from engine.checks.traffic.log_fields import Parser, Request
 
 MAX_BATCH_LINES, MAX_BATCH_BYTES = 1_000, 256 << 10
 """A batch of this size takes about 10 ms, and its result fits into a worker's reply."""

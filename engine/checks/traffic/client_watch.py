@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from engine.checks.traffic.clients import is_from
-from engine.checks.traffic.formats import Request
+from engine.checks.traffic.log_fields import Request
 
 MAX_WATCHED = 10
 WATCHED_MS = 120_000

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterable
 from functools import lru_cache
 
-from engine.checks.traffic.formats import Request
+from engine.checks.traffic.log_fields import Request
 
 OWN_AGENT = "incident-commander"
 MAX_AGENT_CHARS = 256

@@ -39,7 +39,8 @@ from engine.checks.traffic.findings import (
     log_findings,
     unprobed_failures,
 )
-from engine.checks.traffic.formats import Request, span_seconds
+from engine.checks.traffic.formats import span_seconds
+from engine.checks.traffic.log_fields import Request
 from engine.checks.traffic.monitor import LogMonitor, Reading
 from engine.checks.traffic.read.discovery import FoundLogs, find_access_logs
 from engine.checks.traffic.read.files import BACKLOG_BYTES, AccessLogFiles

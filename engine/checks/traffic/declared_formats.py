@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from engine.checks.traffic.formats import (
     CLIENT_HEADERS,
-    Request,
     parse_common,
     parse_json,
     request_of_fields,
 )
+from engine.checks.traffic.log_fields import Request
 
 if TYPE_CHECKING:
     from engine.topology.proxy.model import ProxyConfig

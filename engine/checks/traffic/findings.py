@@ -10,7 +10,7 @@ from engine.checks.acceptance import Acceptance, how_to_accept
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.traffic.clients import MAX_CLIENTS, verified_count
 from engine.checks.traffic.cusum import MAX_QUIET_MS, MIN_NORMAL_SHARE, CusumTest, Outcomes
-from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic.log_fields import ABANDONED
 from engine.checks.traffic.monitor import LogMonitor, Series
 from engine.checks.traffic.routes import OTHER_ROUTES, on_site, site_of, without_site
 from engine.checks.traffic.silence import MIN_CLIENTS

@@ -13,11 +13,9 @@ from typing import Annotated, Any
 import msgspec
 
 from engine.checks.traffic.log_fields import (
-    ABANDONED,
     LOG_FORMATS,
     METHOD_KEYS,
     PATH_KEYS,
-    PATIENCE_MS,
     QUOTED,
     REQUEST_LINE,
     STAMP_KEYS,
@@ -30,27 +28,6 @@ from engine.checks.traffic.log_fields import (
     last_upstream,
     milliseconds,
 )
-
-__all__ = [
-    "ABANDONED",
-    "CLIENT_HEADERS",
-    "MAX_LINE_BYTES",
-    "PARSERS",
-    "PATIENCE_MS",
-    "AccessLogParser",
-    "FormatDetector",
-    "FormatState",
-    "Parser",
-    "RepeatFilter",
-    "Request",
-    "is_successful_request",
-    "parse_common",
-    "parse_json",
-    "parse_uvicorn",
-    "request_of_fields",
-    "span_seconds",
-    "stamp_seconds",
-]
 
 MAX_LINE_BYTES = 16_384
 """Longer lines are not parsed. Web servers limit a request line and a header to 8 KiB each."""

@@ -12,7 +12,7 @@ from operator import attrgetter
 import msgspec
 
 from engine.checks.traffic.clients import MAX_AGENT_CHARS, is_own_probe, is_robot
-from engine.checks.traffic.formats import ABANDONED, PATIENCE_MS, Request
+from engine.checks.traffic.log_fields import ABANDONED, PATIENCE_MS, Request
 from engine.checks.traffic.routes import is_long_poll
 
 CLIENT, USER_AGENT, ROUTE = "client", "user-agent", "route"

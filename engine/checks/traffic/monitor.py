@@ -19,14 +19,9 @@ from engine.checks.traffic.clients import (
     is_robot,
 )
 from engine.checks.traffic.cusum import CusumTest, Episode, Outcomes
-from engine.checks.traffic.formats import (
-    ABANDONED,
-    PATIENCE_MS,
-    Request,
-    span_seconds,
-    stamp_seconds,
-)
+from engine.checks.traffic.formats import span_seconds, stamp_seconds
 from engine.checks.traffic.load import SiteLoad, can_occupy_worker
+from engine.checks.traffic.log_fields import ABANDONED, PATIENCE_MS, Request
 from engine.checks.traffic.probed_routes import ProbedRoutes
 from engine.checks.traffic.request_samples import RequestSamples
 from engine.checks.traffic.routes import (

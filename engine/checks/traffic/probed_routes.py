@@ -8,7 +8,7 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from engine.checks.traffic.cusum import AWAIT_SUCCESS_MS, MIN_QUIET_MS, Episode
-from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic.log_fields import ABANDONED
 
 MAX_PROBED_ROUTES = 1_024
 MIN_SUCCESSES = 2

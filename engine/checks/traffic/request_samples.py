@@ -5,7 +5,7 @@ from itertools import islice
 
 import msgspec
 
-from engine.checks.traffic.formats import ABANDONED, PATIENCE_MS, Request
+from engine.checks.traffic.log_fields import ABANDONED, PATIENCE_MS, Request
 from engine.checks.traffic.routes import METHODS
 
 MAX_NEWEST = 1_000

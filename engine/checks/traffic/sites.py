@@ -6,7 +6,7 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
-from engine.checks.traffic.formats import Request
+from engine.checks.traffic.log_fields import Request
 from engine.checks.traffic.routes import is_asset, path_of
 from engine.checks.traffic.upstreams import ROUTED, Upstream
 from engine.topology.model import Route, Site, SystemMap

@@ -11,7 +11,8 @@ from engine.checks.traffic.batches import (
     parse_stream_lines,
     run_here,
 )
-from engine.checks.traffic.formats import FormatState, Request
+from engine.checks.traffic.formats import FormatState
+from engine.checks.traffic.log_fields import Request
 
 MAX_WAITING = 10_000
 """Lines of one stream that are parsed between two runs of the collector. The rest are counted."""

@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from engine.checks.traffic.clients import is_robot
-from engine.checks.traffic.formats import Request
+from engine.checks.traffic.log_fields import Request
 from engine.checks.traffic.routes import has_long_number, segments_of
 from engine.core.net.host_names import outside_network
 

@@ -8,8 +8,6 @@ import msgspec
 from engine.platforms.discovered import DiscoveredService
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["with_unique_aliases"]
-
 
 def with_unique_aliases(services: Iterable[DiscoveredService]) -> Iterator[DiscoveredService]:
     """Yield ``services``, keeping only aliases that are unique and match no service's name."""

@@ -13,8 +13,6 @@ from engine.platforms.discovered import (
 )
 from engine.platforms.registry import binding_type
 
-__all__ = ["infer_calls", "service_listening_at"]
-
 MIN_HOST_LENGTH = 2
 """Minimum length of a host name to search for. A service called ``a`` would match any text."""
 MIN_SERVICES_SHARING = 3

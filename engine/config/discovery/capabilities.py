@@ -10,8 +10,6 @@ from engine.platforms.discovered import DiscoveredService
 from engine.remediation.resources.bindings import Binding, supports
 from engine.remediation.resources.validation import read_resources
 
-__all__ = ["binding_of", "supported_actions", "with_resource_error"]
-
 _SERVICE, _RUN = ServiceName("service"), InstanceId(1, 1, "1")
 _ACTIONS: dict[str, Action] = {
     "restart": RestartService(_SERVICE, _RUN),

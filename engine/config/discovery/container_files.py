@@ -14,15 +14,6 @@ from engine.integrations.kubernetes.namespace_settings import (
 )
 from engine.integrations.kubernetes.rights import role, role_for
 
-__all__ = [
-    "DOCKERFILE",
-    "PROJECT",
-    "KubernetesInstall",
-    "claim_text",
-    "compose_text",
-    "manifest_text",
-]
-
 PROJECT = "incident-commander"
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 DOCKERFILE = "Dockerfile"

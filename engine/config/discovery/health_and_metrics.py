@@ -30,8 +30,6 @@ from engine.telemetry.promql.inventory import name_list
 from engine.telemetry.redirects import RequestTarget
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["query_best_prometheus", "query_prometheus_metrics", "with_health"]
-
 TIMEOUT_S = 2.0
 MAX_PORTS = 2
 """Common health paths are not tried on a service with more ports, as it is no ordinary web service."""

@@ -47,16 +47,6 @@ from engine.platforms.health_checks import (
 )
 from engine.telemetry.redirects import RequestTarget
 
-__all__ = [
-    "FrontPage",
-    "choose_probe",
-    "cluster_pages",
-    "monitoring_tools_at",
-    "pages_of",
-    "with_own_health",
-    "with_proxy_warning",
-]
-
 TIMEOUT_S = 3.0
 PAGE_TIMEOUT_S = 15.0
 """Timeout for a user-facing page. It is long so that a currently slow site is still found."""

@@ -7,7 +7,8 @@ import msgspec
 
 from engine.config.discovery.processes import listening_addresses
 from engine.config.discovery.sockets import connect_addresses
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
+from engine.host.sockets import Endpoint
 from engine.platforms.discovered import DiscoveredService
 from engine.topology.peers import is_exposed
 from engine.topology.proxy.model import Address

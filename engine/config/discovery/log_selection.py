@@ -7,8 +7,6 @@ import msgspec
 
 from engine.telemetry.log_names import name_patterns
 
-__all__ = ["WrittenFile", "is_json", "looks_like_log"]
-
 BY_SUPERVISOR, STDERR, OTHER_FILE = 0, 2, 3
 MAX_EXAMINED_BYTES = 4_096
 _CONTROL = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")

@@ -8,14 +8,6 @@ import msgspec
 
 from engine.platforms.health_checks import PageResponse
 
-__all__ = [
-    "STATUS_PATHS",
-    "MonitoringTool",
-    "identify_monitoring_tool",
-    "is_monitoring_tool",
-    "may_be_monitoring_tool",
-]
-
 STATUS_PATHS = ("/api/v1/status/buildinfo", "/api/v2/status")
 """Paths that only Prometheus, Alertmanager and compatible servers serve."""
 _TO_METRICS = re.compile(rb"href=[\"']?/?metrics\b")

@@ -13,8 +13,6 @@ from engine.config.discovery.processes import shares_our_network
 from engine.platforms.discovered import DiscoveredService, kind_of
 from engine.telemetry.adapters.health_probe import TCP, accepts_connections
 
-__all__ = ["with_open_ports"]
-
 
 async def with_open_ports(services: Iterable[DiscoveredService]) -> tuple[DiscoveredService, ...]:
     """Return ``services`` with a TCP health check for each database that accepts a local connection."""

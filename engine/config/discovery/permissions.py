@@ -6,8 +6,6 @@ from engine.config.discovery.capabilities import binding_of
 from engine.platforms.discovered import DiscoveredService
 from engine.remediation.resources.permissions import required_permissions
 
-__all__ = ["permissions_text"]
-
 
 def permissions_text(
     services: Iterable[DiscoveredService], user: str, watched: Sequence[object] = ()

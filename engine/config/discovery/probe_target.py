@@ -19,16 +19,6 @@ from engine.platforms.discovered import (
 from engine.platforms.health_checks import PageResponse
 from engine.platforms.names import is_local_host
 
-__all__ = [
-    "FrontPage",
-    "choose_probe_target",
-    "for_in_cluster_engine",
-    "is_visited_directly",
-    "service_for_url",
-    "with_front_page_check",
-]
-
-
 _PORTS = {"http": 80, "https": 443}
 
 

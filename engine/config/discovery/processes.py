@@ -43,15 +43,6 @@ from engine.platforms.registry import binding_type
 from engine.platforms.telemetry_names import find_telemetry_names
 from engine.telemetry.log_names import name_patterns
 
-__all__ = [
-    "listening_addresses",
-    "listening_ports",
-    "metrics_addresses",
-    "shares_our_network",
-    "taken_ports",
-    "with_processes",
-]
-
 MAX_PROCESSES = 256
 """Maximum number of processes inspected per service. More workers add no information."""
 MAX_HOST_PROCESSES = 65_536

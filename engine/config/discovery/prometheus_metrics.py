@@ -4,8 +4,6 @@ import msgspec
 
 from engine.platforms.discovery_options import PrometheusAccess
 
-__all__ = ["Metrics"]
-
 
 class Metrics(msgspec.Struct, frozen=True):
     """The data that one Prometheus server has on the discovered services."""

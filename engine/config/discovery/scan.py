@@ -32,7 +32,6 @@ from engine.platforms.discovered import (
 )
 from engine.platforms.discovery_options import (
     PROMETHEUS,
-    TOOLS,
     DiscoveryOptions,
     PrometheusAccess,
 )
@@ -48,16 +47,7 @@ from engine.topology.health import SiteHealth
 from engine.topology.model import SystemMap
 
 if TYPE_CHECKING:
-    from engine.config.discovery.http_endpoints import FrontPage
-
-__all__ = [
-    "TOOLS",
-    "DiscoveryOptions",
-    "ScanResult",
-    "discover_services",
-    "list_services",
-    "local_platforms",
-]
+    from engine.config.discovery.probe_target import FrontPage
 
 
 class ScanResult(msgspec.Struct, frozen=True):

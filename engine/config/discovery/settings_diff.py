@@ -22,15 +22,6 @@ from engine.platforms.discovery_options import DiscoveryOptions
 from engine.remediation.resources.bindings import Binding
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = [
-    "configured_names",
-    "discovery_table_text",
-    "is_left_out",
-    "kept_names",
-    "new_and_missing_services",
-    "new_calls",
-]
-
 
 def configured_names(
     found: Iterable[DiscoveredService], resources: Mapping[str, Binding], manifest: Manifest

@@ -11,8 +11,6 @@ from pathlib import Path, PurePath
 
 from engine.host import files
 
-__all__ = ["certificates_in", "config_lines", "is_host_name", "sites_in"]
-
 MAX_FILES = 200
 MAX_BYTES = 256 << 10
 MAX_SITES = 8

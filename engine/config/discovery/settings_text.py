@@ -25,18 +25,6 @@ from engine.platforms.discovered import (
 from engine.platforms.registry import binding_type
 from engine.platforms.workload_watch import SCOPE_TABLES
 
-__all__ = [
-    "free_ports",
-    "is_last_requested_mode",
-    "new_settings_text",
-    "node_settings_text",
-    "probe_table_text",
-    "prometheus_table_text",
-    "services_text",
-    "settings_head",
-    "with_mode",
-]
-
 _HEAD = (
     f"# Services discovered by `{COMMAND} connect`. You can edit this file; run the command "
     "again to add new services.\n"

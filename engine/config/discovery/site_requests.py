@@ -23,7 +23,8 @@ from engine.config.discovery.settings_files import (
 from engine.core.net.host_names import is_address
 from engine.host import files as host_files
 from engine.host.effects import ConnectionTest
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
+from engine.host.sockets import Endpoint
 from engine.platforms.health_checks import PageResponse, is_same_page
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start

@@ -6,8 +6,6 @@ from typing import NamedTuple
 
 from engine.core.procfs.tcp import TcpState, parse_tcp_sockets
 
-__all__ = ["Socket", "connect_addresses", "outgoing", "read"]
-
 ESTABLISHED, LISTENS = TcpState.ESTABLISHED, TcpState.LISTEN
 _ANY = ("0.0.0.0", "::")  # noqa: S104 -- compared, not bound
 

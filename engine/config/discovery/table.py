@@ -16,8 +16,6 @@ from engine.topology.health import SiteHealth
 from engine.topology.model import Omission, SystemMap
 from engine.topology.tree import omission_lines, tree_lines, tree_of
 
-__all__ = ["calls_lines", "map_lines", "probe_lines", "table_lines", "tool_status_lines"]
-
 HEAD = ("service", "runs in", "state", "monitored by", "fixes", "missing")
 GAP = "  "
 _UNSEEN = (

@@ -31,8 +31,6 @@ ENGINE = "engine"
 
 log = structlog.get_logger()
 
-__all__ = ["BusServerAddresses", "bus_members", "exec_server", "prepare_server"]
-
 
 @dataclass(frozen=True)
 class BusServerAddresses:

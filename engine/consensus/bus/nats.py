@@ -290,12 +290,3 @@ def create_and_publish_bus_key(paths: DataPaths, user: str) -> None:
     """
     paths.make_private(paths.bus_key.parent)
     publish_bus_key(paths.bus_member(user), BusKey(paths.bus_key))
-
-
-__all__ = [
-    "BusCredential",
-    "NatsBus",
-    "connect_to_bus",
-    "create_and_publish_bus_key",
-    "read_credential",
-]

@@ -9,8 +9,6 @@ import asyncio
 from nats.aio.client import Client, Srv
 from nats.aio.transport import TcpTransport
 
-__all__ = ["NatsClient"]
-
 CONNECT_TIMEOUT_S = 5.0
 """Timeout for the TCP, TLS and WebSocket handshakes with one server."""
 

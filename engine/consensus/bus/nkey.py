@@ -21,8 +21,6 @@ _USER_PREFIX = 20 << 3
 """Prefix byte of a user nkey. It makes the encoded key start with U."""
 _NKEY_PATTERN = re.compile(r"U[A-Z2-7]{55}")
 
-__all__ = ["BusKey", "publish_bus_key", "read_bus_key", "validate_bus_key"]
-
 
 class BusKey:
     """A private nkey, stored in its own file."""

@@ -15,15 +15,6 @@ from engine.core.io.files import PRIVATE, replace_file
 from engine.core.paths import DataPaths
 from engine.core.types import EnrolledRole
 
-__all__ = [
-    "RemoteBusConfig",
-    "RemoteBusMember",
-    "RemoteBusServer",
-    "read_remote_bus",
-    "remote_config_sections",
-    "write_remote_bus",
-]
-
 MAX_BYTES = 4 << 20
 ALL_INTERFACES = "0.0.0.0"  # noqa: S104 -- where a router or a container stands before us
 CLUSTER = "swarm"

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from engine.changes.undo_risks import DATA_STORE_VERSION
 from engine.consensus.cluster.action_guards import guarded_rejection_reason
 from engine.consensus.cluster.approval_reasons import ALWAYS_ASKS
-from engine.consensus.cluster.catalogues import NEWEST, RULES, ActionRule, Catalogue
+from engine.consensus.cluster.catalogues import NEWEST, ActionRule, Catalogue
 from engine.consensus.cluster.finding_refs import is_plain_name
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.generic_actions import generic_rejection_reason, is_exhausted_restart
@@ -36,14 +36,6 @@ from engine.core.types import (
     SetParameter,
     TruncatedBlastRadius,
 )
-
-__all__ = [
-    "RULES",
-    "ActionRule",
-    "catalogue_digest",
-    "plan",
-    "plan_rejection_reason",
-]
 
 MAX_NAMED_SERVICES = 16
 """Number of services that a plan lists by name when its blast radius is too large to list."""

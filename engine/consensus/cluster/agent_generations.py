@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from engine.consensus.cluster.bootstrap import publish_key
-from engine.consensus.cluster.epoch_changes import KeyClaim
+from engine.consensus.cluster.epoch_config import KeyClaim
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed, encode
 from engine.core.io.files import replace_file

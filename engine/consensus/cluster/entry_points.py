@@ -5,8 +5,6 @@ from urllib.parse import urlsplit
 
 from engine.consensus.cluster.fleet_manifest import Manifest
 
-__all__ = ["entry_services", "user_facing_service"]
-
 _PORTS = {"http": 80, "https": 443}
 _LOCAL_HOSTS = {"localhost", "127.0.0.1", "::1"}
 

@@ -7,14 +7,8 @@ on every replica (``docs/adr/0004``).
 
 from engine.consensus.cluster.catalogues import decode_catalogue, require_supported_format
 from engine.consensus.cluster.epoch_config import (
-    EpochConfig,
     KeyClaim,
-    PolicyEpochStart,
     amendments_of,
-    claim,
-    describe_epoch_changes,
-    effective_policy_of,
-    rules_of,
 )
 from engine.consensus.cluster.fleet_edits import decode_edits
 from engine.consensus.cluster.fleet_manifest import Manifest, decode_fleet
@@ -67,20 +61,6 @@ from engine.core.types import (
     ServiceDiscovered,
     WorkloadsChanged,
 )
-
-__all__ = [
-    "AgentSighting",
-    "Change",
-    "EpochChanges",
-    "EpochConfig",
-    "KeyClaim",
-    "OperatorChange",
-    "PolicyEpochStart",
-    "claim",
-    "describe_epoch_changes",
-    "effective_policy_of",
-    "rules_of",
-]
 
 MAX_CHANGES = 16
 """Maximum number of changes accepted in one epoch. Further changes are ignored until the next."""

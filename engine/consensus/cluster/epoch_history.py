@@ -24,20 +24,6 @@ from engine.consensus.cluster.watched_workloads import WorkloadAmendments
 from engine.core.codec import Malformed
 from engine.core.types import AddedWorkload, Digest, RemovedWorkload, WorkloadLink
 
-__all__ = [
-    "RECENT_EPOCHS",
-    "VERIFIED_WORKLOAD_EPOCHS",
-    "StoredEpoch",
-    "append_and_prune",
-    "differ_only_in_workloads",
-    "expand_epoch",
-    "find_epoch",
-    "keys_and_policy_in",
-    "may_skip_to",
-    "share_with_previous",
-    "shorten_epoch",
-]
-
 VERIFIED_WORKLOAD_EPOCHS = 32
 """A plan stays valid across this many epochs that change only workloads."""
 RECENT_EPOCHS = 2 * VERIFIED_WORKLOAD_EPOCHS + 1

@@ -4,8 +4,6 @@ import msgspec
 
 from engine.core.types import AuthorId
 
-__all__ = ["ABOUT", "FirstOperatorClaim"]
-
 ABOUT = "first-operator"
 """The ``about`` of a command that carries the request."""
 

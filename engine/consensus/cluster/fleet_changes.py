@@ -6,14 +6,6 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 
-__all__ = [
-    "differences",
-    "merge_discovered_services",
-    "merge_remote_services",
-    "remove_node_services",
-    "with_node_actions",
-]
-
 MAX_DELETED = 128
 
 

@@ -22,16 +22,6 @@ from engine.consensus.cluster.fleet_manifest import (
 from engine.core.codec import Malformed, decode, encode
 from engine.core.types import NodeJoined, Policy
 
-__all__ = [
-    "NAME_IN_USE",
-    "SERVICE_NAME_IN_USE",
-    "NodeServices",
-    "fleet_with_node",
-    "is_node_name",
-    "name_key",
-    "names_in_use",
-]
-
 NAME_IN_USE = "this name is already in use"
 SERVICE_NAME_IN_USE = "the fleet already uses this service name"
 _NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")

@@ -17,19 +17,6 @@ from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, Digest, EnrolledRole, Signed
 from engine.topology.peers import Announcement
 
-__all__ = [
-    "FREEZE_SUBJECT",
-    "INFO_SUBJECT",
-    "PEERS_SUBJECT",
-    "FreezeStatus",
-    "NodeAnnouncement",
-    "NodeInfo",
-    "actuator_keys",
-    "node_name",
-    "read_status",
-    "sign_status",
-]
-
 FREEZE_SUBJECT = "frozen"
 INFO_SUBJECT = "node"
 PEERS_SUBJECT = "peers"

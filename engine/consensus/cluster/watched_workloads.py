@@ -36,17 +36,6 @@ from engine.core.types import (
     WorkloadsChanged,
 )
 
-__all__ = [
-    "MAX_REPORTS",
-    "MAX_REPORT_BYTES",
-    "WorkloadAmendments",
-    "describe_report",
-    "describe_workloads",
-    "is_about_host",
-    "objection_to_report",
-    "with_workloads",
-]
-
 MAX_REPORTS = 4
 """Maximum number of reports in one epoch. Together they have less than 64 KiB."""
 MAX_REPORT_BYTES = 15 << 10

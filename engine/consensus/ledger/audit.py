@@ -11,8 +11,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from engine.consensus.cluster.certificate import certificate_digest, certificate_rejection_reason
-from engine.consensus.cluster.epoch_changes import EpochConfig
-from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.epoch_config import EpochConfig, amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.cluster.policy import Rules

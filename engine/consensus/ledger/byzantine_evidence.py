@@ -14,8 +14,6 @@ from engine.consensus.state_machine.contradiction import contradiction
 from engine.core.signing import Verifier
 from engine.core.types import EquivocationProven
 
-__all__ = ["evidence_of", "is_valid_evidence", "make_evidence_checker"]
-
 
 def make_evidence_checker(verifier: Verifier) -> kinds.Proof:
     """Return a function that verifies the evidence in an operation that accuses an agent of equivocation."""

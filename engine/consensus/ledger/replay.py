@@ -5,7 +5,7 @@ from typing import Any, NamedTuple, cast
 import msgspec
 
 from engine.consensus.clients import ClientTable, submission_in
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs, SavedEpochState
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent, state_digests

@@ -12,15 +12,15 @@ import msgspec
 
 from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.effective_policy import EffectivePolicy
-from engine.consensus.cluster.epoch_changes import (
-    Change,
+from engine.consensus.cluster.epoch_config import (
     EpochConfig,
+    amendments_of,
     describe_epoch_changes,
     effective_policy_of,
 )
-from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.epoch_history import append_and_prune, differ_only_in_workloads
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.next_epoch import Change
 from engine.consensus.cluster.policy import Automation, PlanLifetimes
 from engine.consensus.state_machine.check_findings import forget_agents
 from engine.consensus.state_machine.closing import (

@@ -8,8 +8,7 @@ incident, a decided plan, a complete certificate or a finished attempt.
 from collections.abc import Sequence
 
 from engine.consensus.cluster.catalogues import NEWEST
-from engine.consensus.cluster.epoch_changes import EpochConfig
-from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.epoch_config import EpochConfig, amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from engine.consensus.cluster.epoch_changes import EpochConfig, effective_policy_of
+from engine.consensus.cluster.epoch_config import EpochConfig, effective_policy_of
 from engine.consensus.state_machine.machine_state import (
     LATER_FIELDS,
     MachineState,

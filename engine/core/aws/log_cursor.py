@@ -8,8 +8,6 @@ time range is therefore read to its last page, and the next range overlaps it.
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["LATE_MS", "MAX_LOOKBACK_MS", "MAX_SEEN", "LogGroupCursor"]
-
 MAX_LOOKBACK_MS = 600_000
 """Maximum time range that is requested after an outage."""
 LATE_MS = 60_000

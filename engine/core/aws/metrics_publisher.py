@@ -14,18 +14,6 @@ from engine.core.aws.circuit import CircuitBreaker
 from engine.core.aws.clients import AWS_ERRORS, Client, error_code
 from engine.core.clock import Clock
 
-__all__ = [
-    "CERTIFICATE",
-    "CLUSTER",
-    "HEARTBEAT",
-    "HEARTBEAT_KEY",
-    "NAMESPACE",
-    "QUORUM_MISSING",
-    "AwsEnvironment",
-    "MetricsPublisher",
-    "aws_environment_from",
-]
-
 NAMESPACE = "IncidentCommander"
 """CloudWatch namespace of our metrics. The engine's role cannot write to any other."""
 HEARTBEAT = "Heartbeat"

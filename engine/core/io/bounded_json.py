@@ -13,9 +13,6 @@ import msgspec
 
 from engine.core.codec import Malformed
 
-__all__ = ["MAX_DEPTH", "JsonLimitExceeded", "check", "gc_paused", "read"]
-
-
 MAX_DEPTH = 64
 """Maximum nesting of arrays and objects. Real documents have about a dozen levels."""
 

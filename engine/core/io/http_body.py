@@ -5,8 +5,6 @@ A single ``read`` call is not enough, because it returns only the bytes that hav
 
 from typing import Protocol
 
-__all__ = ["read_up_to"]
-
 
 class AsyncByteStream(Protocol):
     """A stream that is read in chunks, as in asyncio or aiohttp."""

@@ -9,8 +9,6 @@ from collections.abc import Container
 from functools import lru_cache
 from ipaddress import ip_address, ip_network
 
-__all__ = ["domain_of", "host_in", "internal_host_label", "is_address", "outside_network"]
-
 MAX_HOST_LENGTH = 253
 """Maximum length of a host name (RFC 1035)."""
 _PRIVATE_LABELS = frozenset(["svc", "internal"])

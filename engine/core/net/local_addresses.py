@@ -3,8 +3,6 @@
 import re
 from pathlib import Path
 
-__all__ = ["addresses_in", "own_addresses"]
-
 MAX_CHARACTERS = 1 << 20
 """Maximum amount read from the table. A machine with thousands of containers has about 200 kB."""
 _LOCAL = re.compile(r"\|-- (\d+\.\d+\.\d+\.\d+)\n\s+/32 host LOCAL")

@@ -13,8 +13,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import copy_context
 
-__all__ = ["run_in_daemon_thread", "start_thread_pool"]
-
 POOL_THREADS = min(4 + (os.cpu_count() or 1), 12)
 
 

@@ -20,13 +20,6 @@ POLL_INTERVAL_S = 0.1
 
 log = structlog.get_logger()
 
-__all__ = [
-    "acquire_instance_lock",
-    "init_locked_process",
-    "is_locked",
-    "lock_holder_pid",
-    "try_lock",
-]
 _PROCESS_LABELS = {"teller": "notifier", "scribe": "LLM worker", "place": "node process"}
 """Display names of the processes whose names in the log keep their released spelling."""
 

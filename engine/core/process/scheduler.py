@@ -11,8 +11,6 @@ import math
 from collections.abc import Callable
 from weakref import WeakKeyDictionary
 
-__all__ = ["ACTIVE_FOR_S", "IDLE_TICK_S", "Scheduler", "current_scheduler", "next_tick"]
-
 IDLE_TICK_S = 2.0
 """Half the time after which an agent regards a service's status as stale."""
 ACTIVE_FOR_S = 30.0

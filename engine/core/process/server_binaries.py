@@ -10,8 +10,6 @@ import shutil
 import sysconfig
 from pathlib import Path
 
-__all__ = ["nats_server", "postgres_bin_directory", "redis_server"]
-
 
 def nats_server() -> Path | None:
     """Return the path of the NATS server, or None if it is not installed."""

@@ -9,8 +9,6 @@ import os
 import signal
 import sys
 
-__all__ = ["TerminalHangupGuard", "ends_with_terminal"]
-
 
 class TerminalHangupGuard:
     """Watches the terminal that this process was started in, and detaches from it when it closes."""

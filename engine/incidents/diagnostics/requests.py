@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic.log_fields import ABANDONED
 from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
 from engine.incidents.diagnostics.wording import clock_time
 from engine.stream.queries import Diagnostics, RequestsQuery

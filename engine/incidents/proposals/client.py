@@ -30,15 +30,6 @@ from engine.remediation.actuator.freeze_socket import send_freeze_command
 from engine.remediation.actuator.socket_reply import parse_reply, refusal_reason
 from engine.stream.commands import Operator
 
-__all__ = [
-    "LOOP_CLIENT",
-    "ProposalRefusedError",
-    "ProposalResult",
-    "ProposalStage",
-    "client_key_file",
-    "propose_action",
-]
-
 LOOP_CLIENT = "investigator"
 """The name of the API client with whose key the built-in investigation loop proposes."""
 POLL_INTERVAL_S = 0.25

@@ -34,12 +34,6 @@ from engine.incidents.views.manual_status import manual_advice
 from engine.incidents.views.operation_text import action_in_words
 from engine.incidents.views.summaries import cause_from_log_line
 from engine.notify.engine_status import EscalationAlarm
-from engine.notify.self_monitoring import (
-    DEAD_MAN_MS,
-    DISK_ALARM_RESET_MS,
-    DeadManAlarm,
-    LowDiskAlarm,
-)
 from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.owner_advice import OWNER_ADVICE
 from engine.remediation.resources.bindings import Binding
@@ -58,17 +52,6 @@ from engine.symptoms.probe_evidence import services_blocking_users
 from engine.symptoms.suppression import is_stopped, restart_block_reason
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.sliding_window import SlidingWindow
-
-__all__ = [
-    "DEAD_MAN_MS",
-    "DISK_ALARM_RESET_MS",
-    "DeadManAlarm",
-    "EscalationAlarm",
-    "LowDiskAlarm",
-    "escalation_alarms",
-    "fault_limit_alarms",
-    "freeze_alarms",
-]
 
 CHECK_MANUALLY = (
     "check whether the failure is real, because no agent observes it directly, and "

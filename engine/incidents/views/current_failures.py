@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from engine.checks.sites.catalogue import SITE_DOWN
 from engine.checks.sites.history import INTERVAL_MS
 from engine.checks.traffic.cusum import WINDOW_MS
-from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic.log_fields import ABANDONED
 from engine.checks.traffic_readings import FailedRequests
 from engine.checks.work import JOB_CHECK_IDS
 from engine.consensus.cluster.finding_refs import finding_digest, machine_subject, object_name

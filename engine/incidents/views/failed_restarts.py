@@ -2,14 +2,13 @@
 
 from collections.abc import Iterable, Mapping
 
-from engine.core.lifecycle import STARTING_STATES, Who
+from engine.core.lifecycle import STARTING_STATES
+from engine.core.types import ChangeInitiator as Who
 from engine.core.types import ServiceChangeKind, ServiceChangeObserved, ServiceName
 from engine.summary.actions import actor_name
 from engine.summary.phrases import CHANGE_PHRASES
 from engine.symptoms.probe_evidence import services_blocking_users
 from engine.telemetry.sliding_window import SlidingWindow
-
-__all__ = ["failed_restart_advice"]
 
 STARTUP_ALLOWANCE_MS = 10_000
 """A service that accepts connections but answers none for this long is not just slow to start."""

@@ -19,8 +19,6 @@ from engine.symptoms.clean_exits import has_quit
 from engine.symptoms.suppression import is_stopped
 from engine.telemetry.sliding_window import SlidingWindow
 
-__all__ = ["NOTHING_LEFT", "NOT_FOUND", "with_first_step"]
-
 NOTHING_LEFT = "no safe automatic fix is available"
 MAX_NAMED_SERVICES = 4
 NOT_FOUND = "the cause is unknown"

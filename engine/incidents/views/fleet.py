@@ -10,8 +10,8 @@ from engine.core.lifecycle import (
     STARTING_STATES,
     ActionHold,
     ProcessLifecycleState,
-    Who,
 )
+from engine.core.types import ChangeInitiator as Who
 from engine.core.types import ServiceName
 from engine.incidents.views.check_facts import with_failed_check
 from engine.incidents.views.later_text import format_utc_time

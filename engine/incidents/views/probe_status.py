@@ -18,8 +18,6 @@ from engine.symptoms.probe_evidence import MIN_BLOCKED_MS, recent_streak
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import CHECK_VALID_MS, Link, SlidingWindow
 
-__all__ = ["UserProbeTracker"]
-
 HEALTHY, SLOW, FAILING, HANGING = "healthy", "slow", "failing", "hanging"
 NO_DATA = "no data"
 MAX_SUCCESS_AGE_MS = 120_000

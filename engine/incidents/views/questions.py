@@ -10,8 +10,6 @@ from engine.telemetry.likely_service import likely_service
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.unknown_services import UnknownServices
 
-__all__ = ["UnknownNameQuestions"]
-
 MAX_OPEN_QUESTIONS = 8
 """Maximum number of questions shown at once. More appear as these are answered."""
 REFRESH_EVERY_MS = 2_000

@@ -27,8 +27,6 @@ from engine.incidents.views.operation_text import hypothesis_in_words
 from engine.summary.names import labelled
 from engine.summary.phrases import describe_action
 
-__all__ = ["convicted_by", "outcome_of", "subjects_of", "title_of"]
-
 
 def outcome_of(operation: Operation | None) -> str:
     """Return an action's outcome or an assessment's verdict as one word, or "" for other operations."""

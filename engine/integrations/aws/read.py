@@ -3,8 +3,9 @@
 from collections.abc import Mapping
 
 from engine.consensus.cluster.replica_status import MAX_REPLICAS, ReplicaHealth, ReplicaStatus
-from engine.core.lifecycle import ActionHold, OrchestratorPhase, Who
+from engine.core.lifecycle import ActionHold, OrchestratorPhase
 from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.core.types import ChangeInitiator as Who
 from engine.integrations.aws import checks
 from engine.integrations.aws.binding import AwsResource
 from engine.integrations.aws.model import Impact, Key, Resource, Task

@@ -10,8 +10,6 @@ from engine.core.types import Action, RestartService
 from engine.platforms.base_binding import OrchestratorBinding, no_line
 from engine.platforms.custom_parameters import Argv, Seconds, check_commands
 
-__all__ = ["RELEASE_PLACEHOLDER", "CommandBinding", "CommandTimeouts"]
-
 RELEASE_PLACEHOLDER = "{release}"
 """The placeholder for the target release in ``roll_back``."""
 

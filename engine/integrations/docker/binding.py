@@ -9,8 +9,6 @@ from engine.core.types import Action, RestartService, SetParameter
 from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, no_line
 from engine.platforms.names import MaxReplicas, check_name
 
-__all__ = ["Compose", "Docker"]
-
 _CONTAINER = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}")
 _PROJECT = re.compile(r"[a-z0-9][a-z0-9_-]{0,254}")
 

@@ -22,9 +22,10 @@ from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.process.reaping import reap
 from engine.host.effects import ConnectionTest
 from engine.host.identity import own_variable
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
 from engine.host.processes import proc_path
 from engine.host.readings import is_real, reading
+from engine.host.sockets import Endpoint
 from engine.platforms import tools
 from engine.platforms.observed_state import StateUnavailableError
 

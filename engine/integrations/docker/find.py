@@ -27,8 +27,6 @@ from engine.platforms.discovery_tools import (
 from engine.platforms.names import is_local_host
 from engine.platforms.tool_query import ToolQueryError, query_tool
 
-__all__ = ["discover_containers", "docker_address", "docker_host", "questions"]
-
 DEFAULT_ADDRESS = "unix:///var/run/docker.sock"
 MAX_CONTAINERS = 512
 """Maximum number of containers to inspect, which is the maximum size of a fleet."""

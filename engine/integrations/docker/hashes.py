@@ -13,8 +13,6 @@ from typing import Any
 
 import msgspec
 
-__all__ = ["hashes_of"]
-
 _LEFT_OUT = {"build", "env_file", "pull_policy", "scale"}
 _HASHED_BY_OLD_VERSIONS = ("depends_on", "profiles")
 """Keys that only newer versions of Compose leave out of the hash."""

@@ -12,8 +12,6 @@ from engine.platforms.discovered import DiscoveredService, StartupSettings, kind
 from engine.platforms.health_checks import is_health_path
 from engine.platforms.telemetry_names import find_telemetry_names
 
-__all__ = ["OWN_LABEL", "services"]
-
 OWN_PROJECT = "incident-commander"
 """The Compose project that ``connect --install`` creates. The swarm does not monitor itself."""
 OWN_LABEL = "incident-commander.own"

@@ -23,8 +23,6 @@ from engine.telemetry.log_commands import (
 )
 from engine.telemetry.logs import LineAssembler
 
-__all__ = ["DockerLogs", "FrameDecoder"]
-
 RESPONSE_TIMEOUT_S = 30.0
 MAX_CONTAINERS = 64
 """Containers of one service that are followed at the same time."""

@@ -4,8 +4,6 @@ from collections.abc import Callable, Sequence
 
 from engine.integrations.docker.binding import Compose, Docker
 
-__all__ = ["docker_logs", "follow"]
-
 
 def follow(
     binding: Docker | Compose, _speaks: Callable[[], str] | None = None

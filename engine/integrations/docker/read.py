@@ -49,20 +49,6 @@ from engine.platforms.event_stream import EventStream
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.platforms.tools import ActionRefusedError
 
-__all__ = [
-    "ContainerReader",
-    "containers_of",
-    "inspect_containers",
-    "inspect_in_full",
-    "is_container_halted",
-    "is_local",
-    "list_containers",
-    "project_containers",
-    "running_containers",
-    "source",
-    "start_line",
-]
-
 EXIT_EVENTS_DELAY_MS = 3_000
 """Time that Docker may need to emit all events of a container's exit."""
 EXIT_HISTORY_S = 86_400

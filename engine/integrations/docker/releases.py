@@ -39,8 +39,6 @@ from engine.platforms.action_context import ActionContext
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.tools import ActionRefusedError
 
-__all__ = ["release", "replicas", "scale"]
-
 CONFIG_TIMEOUT_S = 15.0
 UP_TIMEOUT_S = 180.0
 """``up`` waits until the service's dependencies are healthy."""

@@ -21,8 +21,6 @@ from engine.integrations.docker.state import (
     was_stopped,
 )
 
-__all__ = ["conditions_of", "current", "deploying", "findings", "of_service", "replica_statuses"]
-
 DEPENDS_ON = "com.docker.compose.depends_on"
 LONG_RUN_MS = 300_000
 """Migrations often have the policy ``on-failure`` too, so a shorter run counts as a job."""

@@ -5,8 +5,6 @@ from collections.abc import Iterator, Sequence
 from engine.integrations.docker.binding import Compose, Docker
 from engine.platforms.permission import RequiredPermission
 
-__all__ = ["rights"]
-
 _DOCKER = (
     "Access to Docker's socket is equivalent to root. To allow only restarts, put a proxy in "
     "front of it on loopback, and set DOCKER_HOST to the proxy:\n"

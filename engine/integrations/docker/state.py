@@ -11,13 +11,8 @@ import msgspec
 
 from engine.core.exit_codes import OOM_KILL, OUT_OF_MEMORY, describe_exit_code
 from engine.core.io.bounded_json import gc_paused
-from engine.core.lifecycle import (
-    UNKNOWN_START_MS,
-    ActionHold,
-    ContainerHealth,
-    OrchestratorPhase,
-    Who,
-)
+from engine.core.lifecycle import UNKNOWN_START_MS, ActionHold, ContainerHealth, OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 from engine.integrations.docker.binding import Compose, Docker
 from engine.platforms.observed_state import ObservedState
 from engine.platforms.status_parsing import MAX_RELEASE

@@ -10,9 +10,10 @@ from engine.checks.collector import CheckContext, Collector, CollectorResult, Se
 from engine.checks.traffic.read.processes import process_tree, web_server_of
 from engine.checks.traffic_readings import ProxyServer
 from engine.host.effects import ConnectionTest
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
 from engine.host.processes import path_in_root, proc_link, status_numbers
 from engine.host.readings import reading
+from engine.host.sockets import Endpoint
 from engine.topology.proxy.read import config_of_processes
 
 TIMEOUT_S = 2.0

@@ -11,8 +11,6 @@ from engine.integrations.kubernetes.diagnosis.sites import LITERAL_PREFIX
 from engine.platforms.discovered import ANY_MACHINE, ExposedAddress, ExposureKind
 from engine.platforms.health_checks import is_health_path
 
-__all__ = ["addresses", "count_address_owners", "has_node_ports", "service_endpoints"]
-
 HTTP, HTTPS = 80, 443
 MAX_NODES = 2
 """Number of nodes on which a node port is tried. All nodes respond alike."""

@@ -18,8 +18,6 @@ from engine.integrations.kubernetes.diagnosis.state import (
     WorkloadStatus,
 )
 
-__all__ = ["ArgoRollout", "as_deployment", "with_referenced_templates"]
-
 ARGO_REVISION = "rollout.argoproj.io/revision"
 HASH_LABEL = "rollouts-pod-template-hash"
 EPHEMERAL_METADATA = "rollout.argoproj.io/ephemeral-metadata"

@@ -10,8 +10,6 @@ from engine.core.types import Action, ChangeKind, RestartService, SetParameter
 from engine.platforms.base_binding import OrchestratorBinding, no_line
 from engine.platforms.names import MaxReplicas, check_name
 
-__all__ = ["Kubernetes"]
-
 _OBJECT_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _CONTEXT = re.compile(r"([^\s\x00-\x1f\x7f-][^\s\x00-\x1f\x7f]{0,511})?")
 

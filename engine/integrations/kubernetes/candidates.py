@@ -12,8 +12,6 @@ from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.platforms.discovered import kind_of
 from engine.platforms.workload_watch import Candidate
 
-__all__ = ["PLURALS", "Candidate", "candidates_in"]
-
 PLURALS = {
     "Deployment": "deployments",
     "StatefulSet": "statefulsets",

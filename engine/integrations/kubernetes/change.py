@@ -42,8 +42,6 @@ from engine.platforms.action_context import ActionContext
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.tools import ActionRefusedError
 
-__all__ = ["change", "finish_rollout", "read_with_owner", "replicas", "scale"]
-
 ROLLOUT_TIMEOUT_S = 120
 """Timeout for each step of a rollout. It is extended if pods need longer or are allowed to."""
 MAX_STEPS = 50

@@ -33,8 +33,6 @@ from engine.platforms.discovery_tools import (
 )
 from engine.platforms.tool_query import ToolOutput, ToolQueryError, query_tool
 
-__all__ = ["discover_workloads", "kubernetes_context", "no_cluster", "questions"]
-
 KUBECTL = DiscoveryTool(
     "kubernetes",
     "kubectl",

@@ -20,18 +20,7 @@ from engine.integrations.kubernetes.settings import (
 )
 from engine.platforms.discovered import DiscoveredService, kind_of
 from engine.platforms.discovery_options import KubeContext
-from engine.platforms.names import is_local_host
 from engine.platforms.telemetry_names import find_telemetry_names
-
-__all__ = [
-    "KINDS",
-    "KubeContext",
-    "context_of",
-    "is_local_host",
-    "is_system_namespace",
-    "is_user_workload",
-    "services",
-]
 
 KINDS = (
     "deployments.apps,statefulsets.apps,daemonsets.apps,cronjobs.batch,jobs.batch,"

@@ -8,7 +8,8 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from engine.core.io.bounded_json import gc_paused
-from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, OrchestratorPhase, Who
+from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.diagnosis.state import (
     Condition,
@@ -21,8 +22,6 @@ from engine.integrations.kubernetes.log_selection import choose_log_pod
 from engine.integrations.kubernetes.releases import release_of
 from engine.integrations.kubernetes.startup import has_failed_container
 from engine.platforms.observed_state import ObservedState
-
-__all__ = ["JOB_KINDS", "CronJob", "Job", "parse_job_states", "state_from_jobs"]
 
 JOB_KINDS = "cronjobs.batch,jobs.batch,pods"
 _PER_JOB_LABELS = frozenset({"controller-uid", "job-name"})

@@ -2,8 +2,6 @@
 
 import re
 
-__all__ = ["explain_failure", "is_list_expired", "needs_login"]
-
 _LOGIN = (
     r"unauthorized|must be logged in|provide credentials|getting credentials|expired certificate"
     r"|token (has|is) expired|certificate has expired(?! or)|refresh token|invalid_grant"

@@ -5,8 +5,6 @@ from collections.abc import Sequence
 from engine.integrations.kubernetes.diagnosis.state import ContainerStatus, Pod
 from engine.integrations.kubernetes.startup import has_failed_container
 
-__all__ = ["choose_log_pod", "started_containers"]
-
 MAX_STREAMS = 5
 """Maximum number of containers that one ``kubectl logs`` follows, including init containers."""
 

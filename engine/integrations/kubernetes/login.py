@@ -9,15 +9,6 @@ from engine.integrations.kubernetes.kubectl_errors import needs_login
 from engine.platforms.discovered import UNREACHABLE
 from engine.platforms.discovery_options import KubeContext
 
-__all__ = [
-    "AccessDenial",
-    "account_namespace",
-    "describe_denials",
-    "explain_kubectl_error",
-    "login_command",
-    "parse_denials",
-]
-
 _LOGINS = {
     "aws": "aws sso login",
     "aws-iam-authenticator": "aws sso login",

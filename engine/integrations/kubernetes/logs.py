@@ -5,8 +5,6 @@ from datetime import UTC, datetime
 
 from engine.integrations.kubernetes.binding import Kubernetes
 
-__all__ = ["follow", "kubectl_logs", "rfc3339"]
-
 
 def follow(
     binding: Kubernetes, speaks: Callable[[], str] | None = None

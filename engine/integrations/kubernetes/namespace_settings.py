@@ -11,11 +11,6 @@ from engine.core.codec import digest_of, encode
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.label_selectors import matches, parse_selector
 
-__all__ = [
-    "IGNORE_LABEL",
-    "KubernetesConfig",
-]
-
 IGNORE_LABEL = "incident-commander/ignore"
 """A workload on which this label is ``true`` is never discovered."""
 MAX_NAMESPACES = 100

@@ -5,8 +5,6 @@ from typing import Any
 
 import msgspec
 
-__all__ = ["ObjectStore", "StoreFullError", "list_text"]
-
 MAX_OBJECTS = 10_000
 """Maximum number of objects of one kind in one namespace."""
 MAX_BYTES = 48 << 20

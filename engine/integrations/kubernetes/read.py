@@ -44,7 +44,6 @@ from engine.platforms.tools import ActionRefusedError
 if TYPE_CHECKING:
     from engine.integrations.kubernetes.watch.namespace import NamespaceCache
 
-__all__ = ["REQUEST_TIMEOUT_S", "WorkloadReader", "rollout_of", "watch"]
 
 REQUEST_TIMEOUT_S = 15.0
 _JSON = "--output=json"

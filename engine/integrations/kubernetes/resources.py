@@ -2,8 +2,6 @@
 
 from typing import NamedTuple
 
-__all__ = ["RESOURCES", "Resource"]
-
 
 class Resource(NamedTuple):
     """One kind of object, as the Kubernetes API names it."""

@@ -9,8 +9,6 @@ from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.integrations.kubernetes.resources import RESOURCES
 from engine.platforms.permission import ACCOUNT, RequiredPermission
 
-__all__ = ["rights", "role", "role_for", "without_rights"]
-
 _ACCOUNT = """apiVersion: v1
 kind: ServiceAccount
 metadata: {{name: {account}, namespace: {home}}}

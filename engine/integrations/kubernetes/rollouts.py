@@ -10,7 +10,8 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.core.io.bounded_json import gc_paused
-from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.core.lifecycle import OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 from engine.integrations.kubernetes.argo_rollouts import ArgoRollout, as_deployment
 from engine.integrations.kubernetes.diagnosis.state import (
     Deployment,
@@ -32,15 +33,6 @@ from engine.integrations.kubernetes.workloads import (
     as_rollouts,
 )
 from engine.platforms.observed_state import ObservedState
-
-__all__ = [
-    "Rollout",
-    "UnobservedChange",
-    "WorkloadList",
-    "find_unobserved_changes",
-    "state_from_kubernetes",
-    "workloads_in",
-]
 
 TERMINAL_PHASES = frozenset({"Failed", "Succeeded"})
 """Phases of pods that have stopped running and get replaced."""

@@ -11,8 +11,6 @@ from engine.integrations.kubernetes.diagnosis.state import Deployment, Metadata
 from engine.integrations.kubernetes.patches import owner_of
 from engine.integrations.kubernetes.rollouts import Rollout
 
-__all__ = ["Autoscaler", "autoscalers_in", "objection_to_scaling", "scaling_patch"]
-
 
 class ScaleTargetRef(msgspec.Struct, frozen=True):
     """The workload that an autoscaler scales."""

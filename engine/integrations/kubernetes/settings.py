@@ -9,8 +9,6 @@ from typing import Any
 
 from engine.platforms.discovered import StartupSettings
 
-__all__ = ["ConfigMaps", "config_maps_in", "pod_startup_settings", "uses_config_maps"]
-
 NODE = "_node"
 """A placeholder for the host of the pod's own node. No service can have this name."""
 _NODE_FIELD_PATHS = ("status.hostIP", "spec.nodeName")

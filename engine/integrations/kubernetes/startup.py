@@ -6,14 +6,6 @@ from typing import Any
 from engine.core.lifecycle import MIN_START_MS, START_TIME_FACTOR, UNKNOWN_START_MS
 from engine.integrations.kubernetes.diagnosis.state import ContainerStatus, Pod, Spec, unix_ms
 
-__all__ = [
-    "configured_startup_ms",
-    "has_failed_container",
-    "measured_startup_ms",
-    "startup_timeout_ms",
-    "step_ms",
-]
-
 NORMAL_WAIT_REASONS = frozenset({"", "ContainerCreating", "PodInitializing"})
 """Waiting reasons that are normal for a container that is starting."""
 CORDONED = "unschedulable"

@@ -22,17 +22,6 @@ from engine.integrations.kubernetes.diagnosis.state import (
     WorkloadStatus,
 )
 
-__all__ = [
-    "KINDS",
-    "ControllerRevision",
-    "DaemonSet",
-    "NonDeploymentObject",
-    "NormalizedWorkload",
-    "ReplicationController",
-    "StatefulSet",
-    "as_rollouts",
-]
-
 KINDS = ("StatefulSet", "DaemonSet", "ReplicationController")
 REVISION_HASH_LABEL = "controller-revision-hash"
 """The pod label that identifies the pod's revision."""

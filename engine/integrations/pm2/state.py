@@ -12,7 +12,8 @@ from engine.consensus.cluster.findings import (
     OrchestratorFindingKind,
 )
 from engine.core.exit_codes import code_text, signal_text, with_error_state
-from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase, Who
+from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 from engine.platforms.observed_state import ObservedState
 
 _DEFAULT_NAMESPACE = "default"

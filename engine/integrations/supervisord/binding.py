@@ -10,8 +10,6 @@ from engine.core.types import Action, RestartService
 from engine.platforms.base_binding import OrchestratorBinding, no_line
 from engine.stream.changes import is_temporary_path
 
-__all__ = ["Supervisord"]
-
 
 class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="supervisord"):
     """A program that a local supervisord manages."""

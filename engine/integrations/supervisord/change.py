@@ -16,8 +16,6 @@ from engine.platforms.action_context import ActionContext, PastInstance
 from engine.platforms.release_links import release_target
 from engine.platforms.tools import ActionRefusedError
 
-__all__ = ["activate", "change", "restart", "update"]
-
 ALREADY_STARTED = 60
 NOT_RUNNING = 70
 POLL_INTERVAL_S = 0.1

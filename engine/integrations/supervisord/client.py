@@ -17,8 +17,6 @@ from engine.integrations.supervisord.binding import Supervisord
 from engine.platforms.accounts import user_name
 from engine.platforms.observed_state import StateUnavailableError
 
-__all__ = ["MAX_ANSWER_BYTES", "call_supervisord", "parse_rpc_response"]
-
 REQUEST_TIMEOUT_S = 3.0
 MAX_ANSWER_BYTES = 2 << 20
 """Enough for a thousand programs with all their settings."""

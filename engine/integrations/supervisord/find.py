@@ -12,8 +12,6 @@ from engine.platforms.discovered import DiscoveryResult
 from engine.platforms.discovery_options import DiscoveryOptions
 from engine.platforms.observed_state import StateUnavailableError
 
-__all__ = ["look", "questions", "sockets"]
-
 DEFAULT_SOCKETS = (
     "/run/supervisor.sock",
     "/run/supervisor/supervisor.sock",

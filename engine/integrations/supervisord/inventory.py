@@ -6,8 +6,6 @@ import msgspec
 
 from engine.platforms.discovered import DiscoveredService
 
-__all__ = ["services"]
-
 _STATES = {
     "RUNNING": "",
     "STARTING": "starting",

@@ -7,7 +7,7 @@ from xmlrpc.client import Fault
 
 from msgspec.structs import replace
 
-from engine.core.lifecycle import Who
+from engine.core.types import ChangeInitiator as Who
 from engine.host import clock
 from engine.host.procfs import read_oom_kills
 from engine.integrations.supervisord.binding import Supervisord
@@ -21,8 +21,6 @@ from engine.integrations.supervisord.state import (
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.platforms.oom_kills import OomKillMatcher
 from engine.platforms.release_links import live_release
-
-__all__ = ["ProgramReader", "look", "names_of", "source"]
 
 NEW_PROCESS_S = 10
 """How long after a start the log is read for the previous exit. By then all agents have seen it."""

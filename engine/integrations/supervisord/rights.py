@@ -5,8 +5,6 @@ from collections.abc import Iterable, Iterator
 from engine.integrations.supervisord.binding import Supervisord
 from engine.platforms.permission import RequiredPermission
 
-__all__ = ["rights"]
-
 
 def rights(bindings: Iterable[Supervisord], user: str) -> Iterator[RequiredPermission]:
     """Yield the setting that gives ``user`` access to supervisord's socket. There are no finer permissions."""

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 
 from engine.core import exit_codes
 from engine.core.exit_codes import TOO_QUICK, code_text, signal_text
-from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.core.lifecycle import OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 
 _UP = {"STARTING", "RUNNING", "STOPPING"}

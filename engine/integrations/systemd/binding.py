@@ -12,8 +12,6 @@ from engine.integrations.systemd.logs import recent_journal_line
 from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, fields_of, no_line
 from engine.platforms.names import USER_NAME, check_name
 
-__all__ = ["Systemd"]
-
 _UNIT = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,255}")
 
 

@@ -12,8 +12,6 @@ from engine.platforms.action_context import ActionContext
 from engine.platforms.release_links import release_target
 from engine.platforms.tools import ActionRefusedError, CompletedTool
 
-__all__ = ["activate", "can_reload", "change", "reload", "reload_only", "reload_unit_files"]
-
 RESTART_TIMEOUT_S = 180.0
 """systemd itself waits 90 s for a unit to stop and another 90 s for it to start."""
 RELOAD_TIMEOUT_S = 60.0

@@ -24,8 +24,6 @@ from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.tool_query import ToolQueryError, query_tool
 from engine.topology.model import Omission
 
-__all__ = ["questions"]
-
 MAX_USERS = 256
 _SHOW = ("show", "--all", f"--property={','.join(inventory.PROPERTIES)}", "*.service")
 

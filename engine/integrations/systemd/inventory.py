@@ -8,8 +8,6 @@ from engine.integrations.systemd.state import units_in
 from engine.platforms.discovered import DiscoveredService, one_line
 from engine.topology.model import Omission
 
-__all__ = ["PROPERTIES", "select_units", "services"]
-
 PROPERTIES = (
     "Id", "LoadState", "ActiveState", "SubState", "Result", "Type", "MainPID", "FragmentPath",
     "UnitFileState", "Requires", "Wants", "BindsTo", "TriggeredBy", "SourcePath", "ControlGroup",

@@ -3,8 +3,6 @@
 import shlex
 from collections.abc import Callable, Sequence
 
-__all__ = ["journalctl"]
-
 
 def user_unit_matches(units: Sequence[str], uid: int) -> tuple[str, ...]:
     """Return the journal matches for another user's units. ``--user-unit`` finds only one's own."""

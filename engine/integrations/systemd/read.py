@@ -44,9 +44,6 @@ from engine.platforms.event_stream import EventStream
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
 from engine.platforms.release_links import live_release
 
-__all__ = ["UnitReader", "source"]
-
-
 MAX_CRASHES = 3
 SYSTEM_SOCKET = "/run/dbus/system_bus_socket"
 

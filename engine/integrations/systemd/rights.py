@@ -7,8 +7,6 @@ from collections.abc import Iterable, Iterator
 from engine.integrations.systemd.binding import Systemd
 from engine.platforms.permission import ACCOUNT, RequiredPermission
 
-__all__ = ["polkit_rule", "rights", "sudoers_line"]
-
 VERBS = ("restart", "reset-failed")
 _SUFFIXES = r"\.(service|socket|timer|target|path|mount|automount|swap|slice|scope|device)\Z"
 

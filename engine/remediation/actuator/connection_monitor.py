@@ -35,8 +35,6 @@ from engine.remediation.actuator.kernel_sockets import (
     parse_unix_sockets,
 )
 
-__all__ = ["ConnectionMonitor"]
-
 POLL_INTERVAL_S = 2.0
 PAUSE_FACTOR = 50
 """The pause after a poll is this multiple of the poll's CPU time. That limits polling to 2 % of a CPU, however many connections the machine has."""

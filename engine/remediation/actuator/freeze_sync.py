@@ -29,7 +29,6 @@ from engine.remediation.actuator.actuator import Actuator
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["FreezeSync"]
 
 CHECK_EVERY_S = 0.25
 """The journal is polled because ``freeze`` on this node writes to it from another process."""

@@ -19,8 +19,6 @@ from engine.remediation.actuator.freeze_socket import (
 )
 from engine.remediation.actuator.socket_reply import parse_reply
 
-__all__ = ["MAX_CONNECTIONS_PER_HOST", "send_remote_freeze_command", "serve_freeze_port"]
-
 Address = tuple[str, int]
 MAX_CONNECTIONS_PER_HOST = 4
 """Concurrent connections per machine, so that an agent cannot lock out an operator."""

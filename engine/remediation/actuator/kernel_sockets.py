@@ -9,18 +9,6 @@ import struct
 from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-__all__ = [
-    "TcpSocketInfo",
-    "UnixSocketInfo",
-    "build_tcp_request",
-    "build_unix_request",
-    "count_unanswered",
-    "find_waiting_services",
-    "is_last",
-    "parse_tcp_sockets",
-    "parse_unix_sockets",
-]
-
 LONG_WAIT_MS = 3_000
 """A wait of this length means that the server is stuck or slow."""
 _DONE, _ERROR, _BY_FAMILY, _DUMP = 3, 2, 20, 0x301

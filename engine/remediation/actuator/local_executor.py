@@ -35,8 +35,6 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.resources.settling import ExpectedState, SettlingPolicy
 from engine.remediation.resources.sources import change
 
-__all__ = ["LocalExecutor"]
-
 NOT_BOUND = "no resource is configured for the service on this machine"
 
 DEFAULT_SETTLING = SettlingPolicy()

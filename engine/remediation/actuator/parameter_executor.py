@@ -32,8 +32,6 @@ from engine.remediation.resources.executor_store import (
 from engine.remediation.resources.parameter_handles import ParameterHandle, find_parameter_handle
 from engine.remediation.resources.reader import ServiceStateReader
 
-__all__ = ["ParameterExecutor"]
-
 NO_SUCH_PARAMETER = "this service has no such runtime parameter"
 MIN_REPLICA_LIFETIME_S = 600
 """Minimum lifetime of an added replica. It takes time to start, and the actuator does not measure traffic."""

@@ -6,8 +6,6 @@ word, so it must not change. Only this module parses it.
 
 from typing import NamedTuple
 
-__all__ = ["SocketReply", "format_refusal", "parse_reply", "refusal_reason"]
-
 _REFUSED = "refused"
 
 

@@ -18,8 +18,6 @@ from engine.core.process.scheduler import current_scheduler
 from engine.core.process.socket_file import serve_socket
 from engine.platforms.status_protocol import FOLLOW_REQUEST
 
-__all__ = ["serve_status_socket"]
-
 REQUEST_TIMEOUT_S = 0.25
 STATUS_INTERVAL_S = 1.0
 FOLLOWER_ACTIVE_FOR_S = 5.0

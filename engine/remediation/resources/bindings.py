@@ -8,24 +8,9 @@ from typing import TYPE_CHECKING, assert_never
 
 from engine.core.aws import bindings as aws
 from engine.core.types import Action, Repair, RestartService, RuntimeParameterKind, SetParameter
-from engine.platforms.base_binding import OrchestratorBinding, fields_of
+from engine.platforms.base_binding import OrchestratorBinding
 from engine.platforms.registry import binding_types_by_tag
 from engine.platforms.status_parsing import is_release
-
-__all__ = [
-    "Binding",
-    "LocalBinding",
-    "describe_action",
-    "describe_adjustment",
-    "fields_of",
-    "has_no_manager",
-    "in_cloud",
-    "is_in_cluster",
-    "knows_releases",
-    "on_aws",
-    "on_this_machine",
-    "scalable_binding",
-]
 
 if TYPE_CHECKING:
     LocalBinding = OrchestratorBinding

@@ -10,7 +10,8 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.core.exit_codes import with_restarts
-from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase, Who
+from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 from engine.platforms.observed_state import ObservedState
 
 STEADY_MS = 10_000

@@ -11,8 +11,6 @@ from engine.host import kernel
 from engine.host.files import exists
 from engine.host.processes import proc_text
 
-__all__ = ["LOCK_FILES", "MARKER_FILES", "PackageUpgrades"]
-
 LOCK_FILES = (
     Path("/var/lib/dpkg/lock-frontend"),
     Path("/var/lib/dpkg/lock"),

@@ -11,8 +11,6 @@ from engine.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding, scalable_binding
 from engine.remediation.resources.parameter_reader import ParameterReader
 
-__all__ = ["ParameterHandle", "find_parameter_handle"]
-
 
 class ParameterHandle(Protocol):
     """Access to one runtime parameter of one service."""

@@ -23,8 +23,6 @@ from engine.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 
-__all__ = ["ParameterReader", "read_parameter"]
-
 POLL_INTERVAL_S = 1.0
 """The same as for service state, because diagnosis relies on when a value changed."""
 CAT_PATHS = ("/bin/cat", "/usr/bin/cat")

@@ -3,11 +3,9 @@
 from collections.abc import Mapping, Sequence
 
 from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.permission import ACCOUNT, RequiredPermission
+from engine.platforms.permission import RequiredPermission
 from engine.platforms.registry import ORCHESTRATORS, binding_types, permissions_module
 from engine.remediation.resources.bindings import Binding
-
-__all__ = ["ACCOUNT", "RequiredPermission", "required_permissions"]
 
 
 def required_permissions(

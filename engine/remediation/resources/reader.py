@@ -12,16 +12,11 @@ from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, Service
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.aws.bindings import AwsInstance
 from engine.core.clock import Clock
-from engine.core.lifecycle import (
-    ActionHold,
-    LifecycleTracking,
-    OrchestratorPhase,
-    ProcessLifecycle,
-    Who,
-)
+from engine.core.lifecycle import ActionHold, LifecycleTracking, OrchestratorPhase, ProcessLifecycle
 from engine.core.lifecycle import track_lifecycle as follow_life
 from engine.core.process.exit_watch import ExitWatch
 from engine.core.process.scheduler import current_scheduler
+from engine.core.types import ChangeInitiator as Who
 from engine.host.processes import proc_text
 from engine.platforms.action_context import LEFTOVER_SEARCHES, PastInstance
 from engine.platforms.observed_state import ObservedState, StateUnavailableError
@@ -37,8 +32,6 @@ from engine.remediation.resources.instances import KnownInstance, instance_id_of
 from engine.remediation.resources.package_upgrades import PackageUpgrades
 from engine.remediation.resources.parameter_reader import ParameterReader
 from engine.remediation.resources.sources import PollingGroup, polling_groups, read_service_state
-
-__all__ = ["ServiceStateReader", "read_service_state"]
 
 POLL_INTERVAL_S = 1.0
 IDLE_POLL_INTERVAL_S = 10.0

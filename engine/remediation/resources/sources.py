@@ -14,8 +14,6 @@ from engine.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
 from engine.platforms.registry import BatchStateReader, change_module, state_module
 from engine.remediation.resources.bindings import LocalBinding
 
-__all__ = ["BatchStateReader", "PollingGroup", "change", "polling_groups", "read_service_state"]
-
 
 class PollingGroup:
     """A group of services that are read in one query, with the watch that schedules its polls."""

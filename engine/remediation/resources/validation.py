@@ -16,9 +16,6 @@ from engine.platforms.custom_parameters import (
 )
 from engine.remediation.resources.bindings import Binding
 
-__all__ = ["read_resources"]
-
-
 _KINDS: dict[str, type[Binding]] = {str(it.__struct_config__.tag): it for it in get_args(Binding)}
 
 

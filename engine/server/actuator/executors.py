@@ -37,8 +37,6 @@ if TYPE_CHECKING:
     from engine.remediation.actuator.guarded_executor import GuardedExecutor
     from engine.remediation.actuator.parameter_executor import ParameterExecutor
 
-__all__ = ["RoutingExecutor", "open_executor"]
-
 
 class ProcessExecutor(Protocol):
     """An ``Executor`` for restarts and release changes only, without runtime parameters."""

@@ -10,10 +10,11 @@ import msgspec
 import structlog
 
 from engine.agents.detecting_window import create_window
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
 from engine.agents.planning_schedule import ATTENTION_MS, PlanningSchedule, overload_pause_ms
 from engine.agents.records.accusations import Accusations
 from engine.agents.records.observation_recorder import ObservationRecorder
+from engine.agents.stopwatch import Now
 from engine.agents.vote.statement_log import StatementFile
 from engine.config.loader import EngineSettings, settings_of
 from engine.config.reload import watch_settings

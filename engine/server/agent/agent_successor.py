@@ -33,8 +33,6 @@ POLL_INTERVAL_S = 0.05
 
 log = structlog.get_logger()
 
-__all__ = ["new_key", "wait_for_takeover"]
-
 
 def new_key(paths: DataPaths, agent: AgentId, generation: int) -> Ed25519Signer:
     """Return the replacement agent's signing key. On first start, create its vote log and then the key.

@@ -12,8 +12,6 @@ from typing import Protocol
 from engine.checks.traffic.batches import Runner, in_batches, parse_journal_lines, run_here
 from engine.checks.traffic.streams import AccessLogStream
 
-__all__ = ["JournalTap", "LogTap", "StreamTap", "recent_lines_command"]
-
 
 class LogTap(Protocol):
     """A reader that sees the lines of a shared log before its clients do."""

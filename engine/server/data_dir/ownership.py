@@ -28,16 +28,6 @@ from engine.core.io.shared_files import (
 )
 from engine.core.paths import CHARTERS_FILE_NAME, DataPaths
 
-__all__ = [
-    "SHARED_DIR_MODE",
-    "close_to_other_users",
-    "give_to_engine_user",
-    "give_to_process",
-    "isolate",
-    "reclaim_ownership",
-    "require_no_linked_data",
-]
-
 log = structlog.get_logger()
 
 

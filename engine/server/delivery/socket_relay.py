@@ -28,8 +28,6 @@ from engine.core.signing import Domain, Ed25519Verifier, Signer
 from engine.server.delivery.check_socket import MAX_CLIENTS
 from engine.stream.pace import TokenBucket
 
-__all__ = ["export_sockets", "mirror_sockets"]
-
 ENGINE = "engine"
 HEARTBEAT_S, SILENCE_S = 3.0, 10.0
 REQUEST_CHUNK_BYTES, REPLY_CHUNK_BYTES = 384, 64 << 10

@@ -16,7 +16,7 @@ from engine.config.discovery.http_ports import with_http_ports
 from engine.config.discovery.listeners import with_listeners
 from engine.config.discovery.open_ports import with_open_ports
 from engine.config.discovery.probe_target import is_visited_directly, with_front_page_check
-from engine.config.discovery.scan import DiscoveryOptions, list_services
+from engine.config.discovery.scan import list_services
 from engine.config.host_changes import HostScan, additions
 from engine.config.host_discovery import DiscoveryConfig, port_of, with_port
 from engine.config.loader import EngineSettings, with_discovered_workloads
@@ -29,6 +29,7 @@ from engine.host.local import HOST
 from engine.host.processes import proc_link
 from engine.platforms.definitions import Definition
 from engine.platforms.discovered import DiscoveredService, DiscoveryResult
+from engine.platforms.discovery_options import DiscoveryOptions
 from engine.remediation.resources.bindings import has_no_manager
 from engine.server.checks.session_processes import TERMINALS
 from engine.server.discovery.host_definitions import (

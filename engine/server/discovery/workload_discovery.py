@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from engine.server.checks.machine_monitor import MachineMonitor
     from engine.server.discovery.host_watch import HostWatch
 
-__all__ = ["WorkloadDiscovery"]
 
 COMPARE_INTERVAL_S, IDLE_COMPARE_INTERVAL_S = 3.0, 10.0
 RESUBMIT_S = 15.0

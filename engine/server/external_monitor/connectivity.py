@@ -16,8 +16,6 @@ from engine.server.external_monitor.target import MonitorTarget
 from engine.telemetry.adapters.health_probe import TCP, run_health_check
 from engine.telemetry.samples import HealthCheckResult
 
-__all__ = ["connectivity_targets", "has_connectivity"]
-
 MAX_TARGETS = 3
 """Maximum number of targets to check. One response is enough."""
 

@@ -19,8 +19,6 @@ from engine.notify.engine_status import (
 from engine.notify.message import to_plain_line
 from engine.server.external_monitor.outage import Outage
 
-__all__ = ["short_failure_reason", "situation_of"]
-
 SUBJECT = "seen from outside"
 SITE, SWARM = "site", "swarm"
 CHECK_NETWORK_PATH = "Check the network path to the site: DNS, certificate, load balancer, uplink"

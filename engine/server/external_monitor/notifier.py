@@ -25,8 +25,6 @@ from engine.notify.secrets import Secrets, variable_of
 from engine.notify.settings import NotifierProcessConfig, read_notify_config
 from engine.server.notifier.notifier_process import Notifier
 
-__all__ = ["has_channel", "read_notify_settings", "run_monitor_notifier", "run_standby_notifier"]
-
 SituationSource = Callable[[str], EngineStatusReport]
 """A function that takes the monitor's public key in hex and returns the current state."""
 

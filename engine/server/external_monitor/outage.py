@@ -2,8 +2,6 @@
 
 import msgspec
 
-__all__ = ["MonitorState", "Outage"]
-
 
 class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
     """One outage, from its first symptom until both the site and the swarm have recovered."""

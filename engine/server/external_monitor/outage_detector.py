@@ -10,8 +10,6 @@ import msgspec
 from engine.core.types import SloProbeReported
 from engine.server.external_monitor.outage import MonitorState, Outage
 
-__all__ = ["OutageDetector", "SiteProbeResult"]
-
 HOLD_MS = 30_000
 """Time that a state must last to be accepted. Deployments and restarts are shorter, and the swarm reports sooner."""
 SWARM_SILENCE_MS = 60_000

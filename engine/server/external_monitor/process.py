@@ -26,8 +26,6 @@ from engine.telemetry.healthy_once import HealthyOnceUrls
 from engine.telemetry.probe_schedule import RequestOutcome, RotationSlot
 from engine.telemetry.samples import HealthCheckResult
 
-__all__ = ["check_monitor_target", "run_external_monitor"]
-
 PROBE_SLOT = RotationSlot(0, 3)
 """Probe as often as one of three agents: every 18 seconds while healthy, and every 6 otherwise."""
 POLL_INTERVAL_S = 1.0

@@ -10,8 +10,6 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import replace
 
-__all__ = ["MAX_OUTAGES", "PAGE_AFTER_MS", "RECENT_MS", "EngineOutage", "StandbyDetector"]
-
 RECENT_MS = 10_000
 """The engine and the witnesses publish every 3 s. A message counts for this long."""
 RECORD_AFTER_MS = 20_000

@@ -13,8 +13,6 @@ from engine.server.external_monitor.standby_detector import EngineOutage
 from engine.server.external_monitor.standby_settings import StandbySettings
 from engine.summary.phrases import join_with_and
 
-__all__ = ["outage_title", "standby_status"]
-
 MAX_LISTED_SERVICES = 5
 
 

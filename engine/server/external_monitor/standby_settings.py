@@ -10,8 +10,6 @@ from engine.core.codec import Malformed
 from engine.notify.secrets import Secrets, needed_secrets
 from engine.notify.settings import LOOPBACK, NotifierProcessConfig, NotifyConfig
 
-__all__ = ["StandbyChannels", "StandbySettings", "portable", "standby_channels"]
-
 _OPTIONAL_SECRETS = {
     "pagerduty": "pagerduty-api-token",
     "webhook": "webhook-secret",

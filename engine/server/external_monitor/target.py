@@ -8,8 +8,6 @@ import msgspec
 from engine.core.types import SloProbeReported
 from engine.notify.settings import NotifierProcessConfig
 
-__all__ = ["MonitorTarget", "SwarmLink"]
-
 
 class MonitorTarget(msgspec.Struct, frozen=True):
     """The site to monitor, and where to send notifications about it."""

@@ -14,8 +14,6 @@ from engine.server.nodes.join_protocol import FRESH_MS
 from engine.server.nodes.permits import PARTITION_AFTER_MS
 from engine.summary.findings import ledger_findings
 
-__all__ = ["NodeAbsenceTracker", "unexplained"]
-
 SILENT_MS = 60_000
 """Silence after which a node is reported. A reboot or a network restart takes less."""
 INCIDENT_DELAY_MS = 45_000

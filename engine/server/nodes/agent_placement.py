@@ -5,8 +5,6 @@ from collections.abc import Mapping, Sequence
 
 from engine.core.types import AgentId
 
-__all__ = ["ENGINE_HOST", "plan_agent_moves", "single_points_of_failure"]
-
 ENGINE_HOST = ""
 """The node name that stands for the engine's host."""
 

@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from engine.core.paths import DataPaths
     from engine.core.process.supervisor import Supervisor
 
-__all__ = ["BUS", "CONFIG_CHANGED_SUBJECT", "sync_bus_access"]
 
 BUS = "nats"
 """The bus server's name among the engine's child processes."""

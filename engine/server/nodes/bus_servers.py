@@ -21,8 +21,6 @@ from engine.core.io.shared_files import (
 from engine.core.paths import DataPaths
 from engine.stream.wire import MAX_COMMAND_BYTES
 
-__all__ = ["FIRST_PORT", "BusServers", "free_bus_address"]
-
 FIRST_PORT = 8800
 """The first port that a node tries for a bus server that ``node spread`` asks for."""
 MAX_PORT_TRIES = 16

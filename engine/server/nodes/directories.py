@@ -4,8 +4,6 @@ from pathlib import Path
 
 import platformdirs
 
-__all__ = ["local_node_dirs", "node_data_dir"]
-
 
 def node_data_dir(swarm: str) -> Path:
     """Return the node data directory for the swarm named ``swarm``."""

@@ -5,8 +5,6 @@ from typing import NamedTuple
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 
-__all__ = ["DuplicateService", "DuplicateServiceDetector"]
-
 
 class DuplicateService(NamedTuple):
     """A moved service that is still running on its old node. An empty node name is the engine's host."""

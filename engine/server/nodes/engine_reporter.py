@@ -14,8 +14,6 @@ from engine.server.nodes.reports import ENGINE
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import Observation
 
-__all__ = ["ENGINE", "EngineHostReporter", "reporting_key"]
-
 POLL_INTERVAL_S = 1.0
 
 

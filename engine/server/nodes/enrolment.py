@@ -71,21 +71,6 @@ from engine.stream.invitation import address_of
 from engine.stream.saved_engines import is_name
 from engine.stream.wire import MAX_COMMAND_BYTES
 
-__all__ = [
-    "Enrolment",
-    "awaited_key",
-    "awaited_nodes",
-    "expect_node",
-    "forget_expected_node",
-    "hosted_anywhere",
-    "hosted_at",
-    "reported_cpu_s",
-    "request_of",
-    "server_at",
-    "set_hosted_agents",
-    "store_freeze_command",
-]
-
 MAX_EPOCHS_BYTES = 2 << 20
 """A larger file of epochs is sent to a node in parts, so that each fits in a message of 4 MiB."""
 MAX_CONFIG_FILE_BYTES = 16 << 20

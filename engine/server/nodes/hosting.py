@@ -31,8 +31,6 @@ from engine.server.nodes.membership import NodeCredentials
 from engine.server.nodes.standby import StandbyRole
 from engine.stream.link import EngineUnavailable
 
-__all__ = ["HostedProcesses"]
-
 MAIN = Path(__file__).resolve().parents[3] / "main.py"
 BUS = "nats"
 MAX_CLAIM_BYTES = 4 << 10

@@ -20,26 +20,6 @@ from engine.server.external_monitor.standby_detector import MAX_OUTAGES, EngineO
 from engine.stream.saved_engines import is_name
 from engine.stream.wire import ABOUT_NODE_REQUEST
 
-__all__ = [
-    "ABOUT",
-    "NOT_AWAITED",
-    "AgentProgress",
-    "ExpectedNode",
-    "HostedAgent",
-    "NodeInventory",
-    "NodeRequest",
-    "NodeResponse",
-    "ProbeAddress",
-    "StandbyReport",
-    "decode_unverified_request",
-    "is_signed_by",
-    "progress_in",
-    "read_request",
-    "signed_request",
-    "standby_report_in",
-    "token_refusal",
-]
-
 ABOUT = ABOUT_NODE_REQUEST
 """The ``about`` value of a command that carries a node's request."""
 NOT_AWAITED = "no machine is awaited as"

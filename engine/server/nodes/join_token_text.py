@@ -8,8 +8,6 @@ from engine.core.net.access import MAX_NAME
 from engine.stream.invitation import OperatorInvitation, read_invitation
 from engine.stream.saved_engines import is_name
 
-__all__ = ["is_token", "node_name_of", "read_token", "token_text"]
-
 PREFIX = "token:"
 """Distinguishes a token from a one-time invitation, which starts with a name and so has no colon there."""
 _TOKEN = re.compile(rf"(?:^|\s){PREFIX}")

@@ -38,8 +38,6 @@ from engine.stream.remote import RemoteEngine
 from engine.stream.saved_engines import SavedEngine
 from engine.stream.wire import SignedCommand
 
-__all__ = ["BUS_NEEDS_PERMISSION", "NodeCredentials"]
-
 BUS_NEEDS_PERMISSION = f"the bus server starts once an operator allows it on the engine's host: {COMMAND} node bus {{}}"
 MAX_BYTES = 64 << 10
 MAX_RESPONSE_BYTES = 4 << 20

@@ -35,14 +35,6 @@ from engine.server.nodes.node_info import publish_node_info
 from engine.server.nodes.permits import AgentContacts
 from engine.stream.link import EngineUnavailable
 
-__all__ = [
-    "MonitorSettings",
-    "check_monitor_settings",
-    "read_monitor_settings",
-    "run_monitor_node",
-    "save_monitor_settings",
-]
-
 RENEW_EVERY_S = 60.0
 BUS_CONNECT_TIMEOUT_S = 20.0
 MAX_QUEUED_REPORTS = 64

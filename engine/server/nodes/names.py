@@ -10,8 +10,6 @@ from engine.config.services import internal_name
 from engine.core.io.toml_editing import EditableToml, Row, rename_key, string_like
 from engine.core.types import ServiceName
 
-__all__ = ["resolve_name_conflicts", "unique_service_name"]
-
 _NAMES_SERVICE = ("caller", "callee", "service")
 _BY_SERVICE = ("calls", "expect", "health", "host", "resources")
 """The settings tables whose keys are service names."""

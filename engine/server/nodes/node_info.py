@@ -13,8 +13,6 @@ from engine.core.types import AuthorId, Digest
 from engine.remediation.resources.bindings import Binding
 from engine.remediation.user_actions import UserAction
 
-__all__ = ["publish_node_info"]
-
 PUBLISH_EVERY_S = 4.0
 
 

@@ -35,8 +35,6 @@ from engine.server.nodes.reports import ENGINE
 from engine.stream.state import ScreenState
 from engine.telemetry.samples import Observation, StatusObservation
 
-__all__ = ["NodeMonitor"]
-
 REFRESH_EVERY_S = 1.0
 MAX_NOTICES = 8
 """The limit of ``ScreenState.notices``."""

@@ -21,8 +21,6 @@ from engine.server.nodes.permits import PARTITION_AFTER_MS
 from engine.server.nodes.reports import ENGINE
 from engine.stream.state import NodeRole, NodeRow
 
-__all__ = ["NodeRegistry"]
-
 OLD_MONITOR_TIMEOUT_MS = 180_000
 """Contact timeout for an external monitor of an older release, which reports only once a minute."""
 ROUND_TO_MS = 5_000

@@ -6,8 +6,6 @@ from engine.checks.network.catalogue import HOST_DOWN
 from engine.notify.engine_status import EngineStatusReport, OpenProblem
 from engine.server.nodes.reports import ENGINE
 
-__all__ = ["OwnHostIncidents"]
-
 HOLD_MS = 120_000
 """Time that the agents get to close the incident. If it is still open then, it is notified."""
 

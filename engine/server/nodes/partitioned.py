@@ -22,8 +22,6 @@ from engine.core.types import ActedWhilePartitioned, OutcomeKind, Repair, Restar
 from engine.remediation.actuator.actuator import Reporter, ResumingExecutor
 from engine.server.nodes.permits import AgentContacts, permitted_restarts
 
-__all__ = ["PartitionedResponder", "SerializedExecutor"]
-
 POLL_INTERVAL_S = 1.0
 MAX_BYTES = 1 << 20
 MAX_STORED_ACTIONS = 1_000

@@ -10,8 +10,6 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest, Permi
 from engine.core.lifecycle import CLEAN_EXIT, ProcessLifecycleState
 from engine.core.types import ActedWhilePartitioned, AgentId, RestartService
 
-__all__ = ["PARTITION_AFTER_MS", "AgentContacts", "permitted_restarts"]
-
 PARTITION_AFTER_MS = 15_000
 """Time without enough agents after which a node is cut off. A bus server restart takes a tenth of this."""
 DEAD_AFTER_MS = 5_000

@@ -55,8 +55,6 @@ from engine.stream.link import EngineUnavailable
 from engine.stream.remote import NotAdmitted
 from engine.telemetry.samples import Observation, StatusObservation
 
-__all__ = ["run_node"]
-
 RENEW_EVERY_S = 30.0
 """Interval for checking whether an epoch was missed. Announcements on the bus are not repeated."""
 BUS_CONNECT_TIMEOUT_S = 10.0

@@ -7,8 +7,6 @@ import msgspec
 from engine.core.types import AgentId
 from engine.server.nodes.agent_placement import ENGINE_HOST, single_points_of_failure
 
-__all__ = ["REDUNDANT_BUS_SERVERS", "Layout", "Survival", "choose_bus_nodes", "survival"]
-
 REDUNDANT_BUS_SERVERS = 3
 """Number of bus servers, and so of hosts, that ``node spread`` needs for a standby notifier."""
 

@@ -25,8 +25,6 @@ from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import Observation, StatusObservation
 from engine.telemetry.source_register import SourceRegister, SourceTracker
 
-__all__ = ["ReportIntake"]
-
 REPORT_INTERVAL_MS = 1_000
 """A healthy node sends a report at this interval."""
 log = structlog.get_logger()

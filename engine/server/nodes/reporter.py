@@ -18,8 +18,6 @@ from engine.server.nodes.reports import (
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import Observation
 
-__all__ = ["NodeTelemetryReporter"]
-
 REPORT_INTERVAL_S = 1.0
 BATCH_DELAY_S = 0.05
 """Observations that arrive within this time are sent in the same report."""

@@ -36,18 +36,6 @@ from engine.telemetry.samples import (
 from engine.topology.builder import MAX_SITES
 from engine.topology.nodes import on_node
 
-__all__ = [
-    "ENGINE",
-    "MAX_REPORT_ITEMS",
-    "NodeClockOffsets",
-    "NodeTelemetryReport",
-    "encode_observations",
-    "read_report",
-    "signed_report",
-    "statuses_in",
-    "without_moved",
-]
-
 ENGINE = AuthorId("engine")
 """The author ID under which the engine signs reports about its own host, which is not a node."""
 KINDS: tuple[type[Observation], ...] = (

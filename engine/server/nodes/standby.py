@@ -36,8 +36,6 @@ from engine.server.nodes.permits import AgentContacts
 from engine.stream.link import EngineUnavailable
 from engine.stream.remote import NotAdmitted
 
-__all__ = ["StandbyRole"]
-
 WITNESS_EVERY_S = 3.0
 FRESH_MS = 4_500
 """The engine publishes every 3 s. An older contact is not passed on, as it would postpone an outage's start."""

@@ -15,8 +15,6 @@ from engine.core.types import AuthorId
 from engine.server.external_monitor.standby_detector import EngineOutage
 from engine.server.nodes.join_protocol import StandbyReport
 
-__all__ = ["RecordedOutage", "StandbyRegistry", "read_outages"]
-
 OUTAGES_FILE = "host-outages.json"
 MAX_RECORDED = 500
 MAX_BYTES = 2 << 20

@@ -22,8 +22,6 @@ from engine.core.types import AuthorId, CommandId, OperatorRole, RoleGranted, Su
 from engine.remediation.actuator.socket_reply import SocketReply, format_refusal
 from engine.stream.commands import Operator
 
-__all__ = ["FirstOperator"]
-
 log = structlog.get_logger()
 
 

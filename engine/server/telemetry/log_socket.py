@@ -19,8 +19,6 @@ from engine.server.telemetry.shared_log import SharedLog
 from engine.telemetry.actuator_logs import parse_log_request
 from engine.telemetry.log_commands import Argv, LogOpener
 
-__all__ = ["serve_log_socket"]
-
 REQUEST_TIMEOUT_S = 5.0
 MAX_CONNECTIONS = 2_048
 """Concurrent connections: the engine and five agents for each of 300 services."""

@@ -37,8 +37,6 @@ from engine.telemetry.log_rotation import tail_of
 from engine.telemetry.platform_logs import CONTAINER_LOGS, JOURNALS
 from engine.telemetry.relayed_files import RELAY_COMMAND, RelayedFile, file_relay
 
-__all__ = ["LogSources"]
-
 
 class LogSources:
     """The logs to follow, and the commands that must run to read them."""

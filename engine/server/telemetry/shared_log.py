@@ -20,8 +20,6 @@ from engine.telemetry.log_commands import (
 )
 from engine.telemetry.logs import LineAssembler
 
-__all__ = ["SharedLog"]
-
 MAX_KEPT_LINES = 2_000
 """Lines that are kept for clients that connect slightly later than the others."""
 MAX_UNREAD_BYTES = 4 << 20

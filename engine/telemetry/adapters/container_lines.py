@@ -37,6 +37,3 @@ class ContainerLines:
             else:
                 found.append(joined)
         return found
-
-
-__all__ = ["ContainerLines"]

@@ -18,11 +18,9 @@ from engine.host.effects import RequestTest
 from engine.host.local import HOST
 from engine.telemetry.adapters.health_probe import (
     MIN_ERROR_STATUS,
-    TCP,
     CheckResponse,
     CheckRunner,
     UrlCheck,
-    accepts_connections,
     run_health_check,
 )
 from engine.telemetry.healthy_once import HealthyOnceUrls
@@ -35,8 +33,6 @@ from engine.telemetry.samples import (
     health_source_name,
 )
 from engine.telemetry.source_register import SourceRegister
-
-__all__ = ["TCP", "HealthChecker", "accepts_connections"]
 
 WARN_AFTER_FAILURES = 5
 """Number of initial failed checks before a warning is logged. Services take time to start."""

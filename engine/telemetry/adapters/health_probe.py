@@ -24,7 +24,8 @@ from engine.core.clock import Clock
 from engine.core.net.host_names import is_address
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_tick
 from engine.host.effects import ConnectionTest, RequestTest
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
+from engine.host.sockets import Endpoint
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for
@@ -45,18 +46,6 @@ from engine.telemetry.redirects import MAX_REDIRECTS, RequestTarget, redirect_ta
 from engine.telemetry.samples import HealthCheckResult
 from engine.topology.model import Site
 from engine.topology.reachable import is_private_url
-
-__all__ = [
-    "CONNECT_TIMEOUT_S",
-    "TCP",
-    "CheckResponse",
-    "CheckRunner",
-    "UrlCheck",
-    "accepts_connections",
-    "probe",
-    "run_health_check",
-    "urls_under_investigation",
-]
 
 TICK_S = 0.25
 CONNECT_TIMEOUT_S = 1.9

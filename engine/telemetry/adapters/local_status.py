@@ -14,10 +14,6 @@ from engine.platforms.status_protocol import FOLLOW_REQUEST
 from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
 from engine.telemetry.source_register import SourceRegister
 
-__all__ = [
-    "LocalStatus",
-]
-
 POLL_S = 1.0
 """Interval between attempts to connect."""
 TIMEOUT_S = 2.0

@@ -8,8 +8,6 @@ from engine.telemetry.levels import is_level
 from engine.telemetry.log_patterns import LOG_PATTERNS
 from engine.telemetry.structured import SYSLOG_SEVERITIES
 
-__all__ = ["UnwrappedLine", "seconds_of", "split_level_prefix", "split_timestamp", "unwrap_line"]
-
 MILLIS_FROM = 1e11
 """Timestamps above this are Unix milliseconds; each further factor of 1,000 is a finer unit."""
 MAX_PREFIXES = 3

@@ -15,8 +15,6 @@ from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescript
 
 from engine.core.codec import Malformed
 
-__all__ = ["fields_of"]
-
 _IDS = frozenset({"trace_id", "span_id", "parent_span_id"})
 _INTEGER_TYPES = frozenset(
     {

@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from opentelemetry.proto.common.v1.common_pb2 import AnyValue, KeyValue
     from opentelemetry.proto.logs.v1.logs_pb2 import LogRecord as OtlpLog
 
-__all__ = ["log_of"]
 
 MAX_UNCLEAR = 64
 """Maximum number of lines without a recognizable level that are reported per request."""

@@ -9,8 +9,6 @@ from functools import lru_cache
 
 from google.protobuf.descriptor import Descriptor
 
-__all__ = ["max_parts_in"]
-
 _SIZED = 2
 """Wire type of length-delimited fields, which all nested messages use."""
 _LAST, _MORE = 0x7F, 0x80

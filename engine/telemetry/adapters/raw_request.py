@@ -137,6 +137,3 @@ def _without_unknown_logs(batch: Batch, names: ServiceNames | None) -> Batch:
     return Batch(
         kept, rejected, batch.why or why, strangers=tuple(strangers), warning=batch.warning
     )
-
-
-__all__ = ["ALERTS", "PATHS", "IngestRejection", "RawIngestRequest", "decompress_body", "read"]

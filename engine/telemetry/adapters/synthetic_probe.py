@@ -39,8 +39,6 @@ from engine.telemetry.samples import (
 )
 from engine.telemetry.source_register import SourceRegister
 
-__all__ = ["ProbeSource", "SyntheticProbe", "entry_service"]
-
 QUERY_EVERY_S = 2.0
 """Polling interval if the probe is a Prometheus query, which puts no load on the site."""
 TIMEOUT_S = REQUEST_TIMEOUT_MS / 1_000

@@ -107,6 +107,3 @@ def _host_of(peer: str) -> str:
 
 def _only(found: list[str]) -> str:
     return found[0] if len(found) == 1 else ""
-
-
-__all__ = ["Callees"]

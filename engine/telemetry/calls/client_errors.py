@@ -6,8 +6,6 @@ may be an exception type, a database state code or a message.
 
 import re
 
-__all__ = ["is_client_error", "is_client_error_message"]
-
 _CLIENT_ERROR_TYPE = re.compile(
     # Cancellation. .NET and browsers report timeouts this way too; those show as slow calls.
     r"cancel|^abort(?:ed|err|error)?$|clientabort|erraborted$|^interruptedexception$"

@@ -254,6 +254,3 @@ def _describe_series(text: str, told: CallSeries) -> _Series:
     replica = [told.labels[key] for key in metric_dialects.REPLICAS if key in told.labels]
     # The parts of a metric may be queried separately, at different times.
     return _Series(told, failed(told.labels), bound_ms, (text.partition("{")[0], *replica))
-
-
-__all__ = ["MetricCalls"]

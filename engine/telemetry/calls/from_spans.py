@@ -155,6 +155,3 @@ def _call(
 ) -> TracedCall:
     failed = span.error if span.failed is None else span.failed
     return TracedCall(caller, callee, failed, span.duration_ms, is_told_by_caller)
-
-
-__all__ = ["SpanCalls", "TracedCall"]

@@ -54,6 +54,3 @@ class SpanWaitTime:
         most = PACE * max(0, now_ms - self._now_ms)
         self._wait_ms += max(-most, min(most, max(self._needed) - self._wait_ms))
         self._now_ms = now_ms
-
-
-__all__ = ["MIN_WAIT_MS", "SpanWaitTime"]

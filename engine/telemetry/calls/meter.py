@@ -106,6 +106,3 @@ class CallMeter:
         if counters is None:
             counters = self._links[caller, callee] = LinkCounters(caller, callee)
         return counters
-
-
-__all__ = ["CallMeter"]

@@ -134,6 +134,3 @@ def read(series: str) -> CallSeries | None:
 def first_label(labels: dict[str, str], keys: tuple[str, ...]) -> str:
     """Return the value of the first of ``keys`` that is neither empty nor "unknown"."""
     return next((labels[key] for key in keys if labels.get(key, "") not in {"", "unknown"}), "")
-
-
-__all__ = ["CallMetricPart", "CallSeries", "ReportingSide", "first_label", "read"]

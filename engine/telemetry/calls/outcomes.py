@@ -140,6 +140,3 @@ def _has_rpc_failed(status: str, cause: str, *, is_json: bool) -> bool:
 
 def _normalize_word(text: str) -> str:
     return text.lower().replace("_", "").replace(" ", "")
-
-
-__all__ = ["KEYS", "failed"]

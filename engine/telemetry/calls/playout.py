@@ -161,15 +161,3 @@ def _next(told: tuple[int, int, int, int], counted: Sequence[float]) -> tuple[in
         told[2] + min(more, max(0, late - told[2])),
         max(told[3], busy_ms),
     )
-
-
-__all__ = [
-    "CALLEE_METRICS",
-    "CALLEE_SPANS",
-    "CALLER_METRICS",
-    "CALLER_SPANS",
-    "Key",
-    "LinkCounters",
-    "SmoothedCounters",
-    "SourceLiveness",
-]

@@ -29,7 +29,8 @@ from engine.core.redaction import redact_example
 from engine.host import clock
 from engine.host.files import read_text
 from engine.host.identity import own_pid, own_uid
-from engine.host.local import HOST, Endpoint, ProcessResolver, Resolution
+from engine.host.local import HOST
+from engine.host.names import ProcessResolver, Resolution
 from engine.host.processes import (
     arguments_of,
     local_addresses,
@@ -41,6 +42,7 @@ from engine.host.processes import (
 )
 from engine.host.procfs import read_process_stat, ticks_per_second
 from engine.host.readings import NotRecordedError, as_strand, reading
+from engine.host.sockets import Endpoint
 from engine.host.users import User, process_user
 from engine.topology.model import Site
 from engine.topology.proxy.container_records import ContainerRecord

@@ -14,8 +14,6 @@ from infra.deploy.pause_plan import PauseState, pause_state_of
 from infra.deploy.run import DeployCheckVerdict
 from infra.names import HARNESS_RESOURCE_TYPE
 
-__all__ = ["check_agents"]
-
 MAX_HEARTBEAT_AGE_S = 60.0
 HEARTBEAT_TIMEOUT_S = 60.0
 """Wait for a fresh heartbeat. A running task must first load its code and read its ledger."""

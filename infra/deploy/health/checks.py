@@ -23,8 +23,6 @@ from infra.deploy.run import DeployCheckResult
 from infra.environments import Environment
 from infra.names import HARNESS_RESOURCE_TYPE, SETTINGS_OUTPUT
 
-__all__ = ["DeploymentUnderCheck", "run_health_checks"]
-
 
 class DeploymentUnderCheck(NamedTuple):
     """The deployment to check."""

@@ -8,8 +8,6 @@ from botocore.exceptions import ClientError
 from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed, DeployCheckObservation
 from infra.deploy.run import DeployCheckVerdict
 
-__all__ = ["check_opensearch", "dynamodb_canary", "kinesis_round_trip"]
-
 CANARY_TTL_S = 3600
 """TTL of the canary item, so that DynamoDB deletes it if the check is killed midway."""
 READ_TIMEOUT_S = 6.0

@@ -13,8 +13,6 @@ import websockets.sync.client
 from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed, DeployCheckObservation
 from infra.localaws.auth import TOKEN_HEADER
 
-__all__ = ["get_health", "http_health", "lambda_invocation", "websocket_round_trip"]
-
 RESPONSE_TIMEOUT_S = 8.0
 MAX_BODY_BYTES = 1 << 16
 

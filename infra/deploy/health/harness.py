@@ -14,8 +14,6 @@ from engine.llm.model import LlmCallError
 from engine.llm.toolbox import ToolSpec
 from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed
 
-__all__ = ["HARNESS_TIMEOUT_S", "check_harness"]
-
 TURN_TIMEOUT_S = 60
 HARNESS_TIMEOUT_S = 3 * TURN_TIMEOUT_S
 """The time for the smoke test's three invocations."""

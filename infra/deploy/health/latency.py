@@ -12,8 +12,6 @@ from infra.deploy.health.endpoints import get_health
 from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed, DeployCheckObservation
 from infra.deploy.run import DeployCheckVerdict
 
-__all__ = ["compare_latencies", "latency_check", "measure_latencies"]
-
 TRIES = 5
 DEGRADED_FACTOR = 2.0
 DEGRADED_EXTRA_MS = 100.0

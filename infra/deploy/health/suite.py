@@ -21,14 +21,6 @@ from infra.deploy.run import DeployCheckResult, DeployCheckVerdict
 from infra.environments import Environment
 from infra.names import ResourceNames
 
-__all__ = [
-    "DeployCheckContext",
-    "DeployCheckFailed",
-    "DeployCheckObservation",
-    "DeployHealthCheck",
-    "run_checks",
-]
-
 RETRY_DELAY_S = 0.3
 MAX_EVIDENCE_LENGTH = 300
 

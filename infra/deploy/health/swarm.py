@@ -16,8 +16,6 @@ from engine.stream.local_instances import RegisteredInstance, live_instances, ta
 from engine.stream.state import Health, ScreenState
 from infra.deploy.health.suite import DeployCheckFailed
 
-__all__ = ["check_emulated_swarm", "find_engine_instance"]
-
 HEALTHY_TIMEOUT_S = 120.0
 """Timeout for the swarm to become healthy. Bootstrapping takes ten seconds on an idle machine."""
 BUILD_VARIABLE = "IC_BUILD"

@@ -8,8 +8,6 @@ from botocore.exceptions import ClientError
 
 from infra.deploy.cloud import AwsAccountClient
 
-__all__ = ["SERVICE_GROUP_PREFIX", "describe_services", "desired_counts", "task_statuses"]
-
 SERVICES_PER_REQUEST = 10
 """Maximum number of services in one ``DescribeServices`` request."""
 TASKS_PER_REQUEST = 100

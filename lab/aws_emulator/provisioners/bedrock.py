@@ -13,8 +13,6 @@ from lab.aws_emulator.ministack_hooks import (
     in_process_client,
 )
 
-__all__ = ["HANDLERS"]
-
 
 def _to_api_case(value: Any) -> Any:  # noqa: ANN401 - JSON of any shape
     """Convert CloudFormation property names to API names by lowercasing their first letter."""

@@ -10,8 +10,6 @@ from lab.aws_emulator.ministack_hooks import (
     in_process_client,
 )
 
-__all__ = ["HANDLERS"]
-
 
 def _put_composite(properties: Properties) -> str:
     name = str(properties["AlarmName"])

@@ -9,8 +9,6 @@ from lab.aws_emulator.ministack_hooks import (
     in_process_client,
 )
 
-__all__ = ["HANDLERS"]
-
 
 def _create_address(_logical_id: str, properties: Properties) -> CreatedResource:
     answer = in_process_client("ec2").allocate_address(Domain=properties.get("Domain", "vpc"))

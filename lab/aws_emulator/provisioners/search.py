@@ -7,8 +7,6 @@ from lab.aws_emulator.ministack_hooks import (
     in_process_client,
 )
 
-__all__ = ["HANDLERS"]
-
 SERVICE = "opensearchserverless"
 
 

@@ -10,8 +10,6 @@ from lab.aws_emulator.ministack_hooks import (
     in_process_client,
 )
 
-__all__ = ["HANDLERS"]
-
 
 def _create_document(_logical_id: str, properties: Properties) -> CreatedResource:
     content = properties["Content"]

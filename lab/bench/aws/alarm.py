@@ -28,15 +28,6 @@ from lab.aws_emulator.task_processes import task_pids
 from lab.bench.aws import BenchmarkStepError, make_ledger_table
 from lab.bench.figure import Figure
 
-__all__ = [
-    "alarm_figures",
-    "delay_s",
-    "make_alarm",
-    "monitored_s",
-    "prepare_engine",
-    "start_service",
-]
-
 TARGET_S = 2.0
 WARMUP_S = 15.0
 """Warm-up time, because a service is not evaluated during its first seconds."""

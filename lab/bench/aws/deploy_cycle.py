@@ -21,8 +21,6 @@ from infra.deploy.source import REPOSITORY
 from lab.bench.aws import BenchmarkStepError
 from lab.bench.figure import Figure
 
-__all__ = ["DeployCycleResult", "deploy_cycle_figures", "run_deploy_cycle"]
-
 CYCLE_TARGET_S = 120.0
 ROLLBACK_TARGET_S = 30.0
 STEP_TIMEOUT_S = 600.0

@@ -9,8 +9,6 @@ from lab.bench.aws.mirror import mirror_figures
 from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 
-__all__ = ["figures"]
-
 TIMED = ("s", "operations/s")
 
 

@@ -33,8 +33,6 @@ from lab.bench.committee import BenchCommittee
 from lab.bench.figure import Figure
 from lab.bench.signature_counting import SignatureTally
 
-__all__ = ["mirror_figures"]
-
 REPLICAS = 5
 QUORUM = 4
 OPERATIONS = 3_000

@@ -4,7 +4,8 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.checks.model import (
     Check,
     CheckedObject,
@@ -33,12 +34,13 @@ from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.check_results import CheckResults
 from engine.telemetry.probe_failures import TIMEOUT
 from engine.telemetry.samples import (
+    USERS,
     ChecksObservation,
     LinkObservation,
     Observation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.sliding_window import SlidingWindow
 from engine.topology.health import WorkHealth
 from tests.cluster_harness import (
     AGENTS,

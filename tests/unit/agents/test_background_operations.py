@@ -5,10 +5,12 @@ Each is submitted once, and none in format 1.
 
 from msgspec.structs import replace
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
 from engine.agents.records.background_operations import KNOWN_AFTER_MS, due
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
+from engine.core.types import ChangeInitiator as Who
 from engine.core.types import (
     CommandExpired,
     CommandId,

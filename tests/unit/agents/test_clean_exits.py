@@ -11,8 +11,7 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.summary.actions import changes_before
-from engine.telemetry.samples import LinkObservation, StatusObservation
-from engine.telemetry.sliding_window import USERS
+from engine.telemetry.samples import USERS, LinkObservation, StatusObservation
 from tests.cluster_harness import MANIFEST
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 

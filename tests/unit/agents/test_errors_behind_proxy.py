@@ -3,7 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.lifecycle import LifecycleTracking, track_lifecycle
@@ -17,6 +18,7 @@ from engine.symptoms.suppression import restart_block_reason
 from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.probe_failures import REFUSED, status_reason
 from engine.telemetry.samples import (
+    USERS,
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
@@ -24,7 +26,7 @@ from engine.telemetry.samples import (
     Observation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
     AGENTS,
     MANIFEST,

@@ -9,8 +9,8 @@ from engine.incidents.views.alarms import escalation_alarms
 from engine.symptoms.exception_surges import last_new_exception, own_error_spike
 from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.logs import TemplateCounter
-from engine.telemetry.samples import LinkObservation, LogObservation, StatusObservation
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.samples import USERS, LinkObservation, LogObservation, StatusObservation
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, DETECTION, MANIFEST
 from tests.unit.agents.test_several_incidents import ActingSwarm
 

@@ -1,6 +1,7 @@
 """A worker that receives no requests and was suspended by a signal."""
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     Manifest,

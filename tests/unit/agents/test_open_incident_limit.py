@@ -1,6 +1,7 @@
 """Failures beyond the open-incident limit join one incident, which stays open until all end."""
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     Manifest,

@@ -1,6 +1,7 @@
 """Agents receive no orchestrator status for a few seconds during an incident."""
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     Manifest,

@@ -1,7 +1,7 @@
 """An incident stays open while its own fault lasts, also if another incident affects the service."""
 
 from engine.agents.detect.sources import is_source_healthy
-from engine.agents.planner import Now
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import InstanceId, ServiceName, SourceKind, SymptomSource

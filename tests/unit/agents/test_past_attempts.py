@@ -4,7 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.past_attempts import did_not_hold, exhausted_actions
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter

@@ -5,9 +5,12 @@ from dataclasses import dataclass, field
 import msgspec
 import pytest
 
+from engine.agents.detect.opening import DEPUTY_OPENS_AFTER_MS
 from engine.agents.fixes.repair_planning import is_outdated
 from engine.agents.past_attempts import recovered_before_action
-from engine.agents.planner import DEPUTY_OPENS_AFTER_MS, PEER_PROPOSES_AFTER_MS, AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.proposals import PEER_PROPOSES_AFTER_MS
+from engine.agents.stopwatch import Now
 from engine.agents.timeouts import deadlines
 from engine.agents.vote.statement_log import StatementFile
 from engine.checks.model import RequestTotals

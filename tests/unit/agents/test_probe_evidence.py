@@ -45,11 +45,13 @@ from engine.symptoms.probe_evidence import (
     services_blocking_users,
     starting_services,
 )
-from engine.telemetry.adapters.synthetic_probe import ProbeSource, SyntheticProbe
+from engine.telemetry.adapters.prometheus_settings import ProbeSource
+from engine.telemetry.adapters.synthetic_probe import SyntheticProbe
 from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.records import LogRecord, SpanKind, TraceSpan
 from engine.telemetry.samples import (
+    USERS,
     AlertObservation,
     HealthCheckResult,
     HealthObservation,
@@ -57,8 +59,9 @@ from engine.telemetry.samples import (
     LogObservation,
     MissedScrape,
     StatusObservation,
+    health_source_name,
 )
-from engine.telemetry.sliding_window import USERS, SlidingWindow, health_source_name
+from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
 from tests.cluster_harness import MANIFEST
 

@@ -2,7 +2,8 @@
 
 import pytest
 
-from engine.core.lifecycle import What, track_lifecycle
+from engine.core.lifecycle import track_lifecycle
+from engine.core.types import ServiceChangeKind as What
 from tests.unit.agents.test_work_in_progress import BEGAN_MS, Site, of_docker
 from tests.unit.remediation.orchestrators.test_docker_replicas import created, running
 

@@ -4,7 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.detect.opening import DEPUTY_OPENS_AFTER_MS
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.changes.model import ChangeReport
 from engine.changes.verdicts.rules import ERRORS_LAST_MS
 from engine.consensus.state_machine.cause_status import CauseStatus
@@ -20,7 +21,7 @@ from engine.core.types import (
 from engine.diagnosis.timing import REPORT_DELAY_MS
 from engine.symptoms.probe_evidence import MIN_WAITING, suspected_probe_targets
 from engine.telemetry.probe_failures import TIMEOUT, status_reason
-from engine.telemetry.sliding_window import probe_source_name
+from engine.telemetry.samples import probe_source_name
 from tests.cluster_harness import AGENTS, RESOLUTION, signer_of
 from tests.unit.agents.checked_site import DB, WEB, Site
 from tests.unit.agents.deployed_site import PAGE, DeployedSite, Response, breaks_one_page

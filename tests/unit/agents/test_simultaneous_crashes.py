@@ -1,6 +1,6 @@
 """Two unrelated services crash together: a restart is judged by its own service alone."""
 
-from engine.agents.planner import Now
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.genesis import ACTUATOR

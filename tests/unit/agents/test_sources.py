@@ -6,9 +6,10 @@ Such an agent never observed the failure, so the absence of anomalies proves not
 import pytest
 
 from engine.agents.detect.sources import is_source_healthy
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
     ChangeInitiator,
     IncidentOpened,
@@ -23,16 +24,18 @@ from engine.core.types import (
     SymptomSourcesCited,
     SymptomSourcesCleared,
 )
+from engine.core.types import ChangeInitiator as Who
 from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.firing_alerts import DEFAULT_REPEAT_INTERVAL_MS, LATE_MS
 from engine.telemetry.samples import (
+    USERS,
     AlertObservation,
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, PAYMENTS, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 

@@ -19,7 +19,6 @@ from engine.core.lifecycle import (
     OrchestratorPhase,
     ProcessLifecycle,
     ProcessLifecycleState,
-    Who,
     track_lifecycle,
 )
 from engine.core.types import (
@@ -33,6 +32,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.core.types import ChangeInitiator as Who
 from engine.diagnosis.service_ranking import rank
 from engine.platforms.observed_state import ObservedState
 from engine.symptoms.suppression import is_plan_blocked, restart_block_reason

@@ -7,8 +7,8 @@ from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorF
 from engine.incidents.views.fleet import service_rows
 from engine.stream.state import Health
 from engine.telemetry.cadence import UNDECLARED, cadence_of
-from engine.telemetry.samples import LinkObservation, Observation, StatusObservation
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.samples import USERS, LinkObservation, Observation, StatusObservation
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import DETECTION, MANIFEST, PAYMENTS
 from tests.shop_stream import GATEWAY, ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_several_incidents import ActingSwarm

@@ -16,14 +16,15 @@ from engine.telemetry.probe_schedule import (
     all_checked_ms,
 )
 from engine.telemetry.samples import (
+    USERS,
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
     Observation,
     ServiceMetricsObservation,
     StatusObservation,
+    probe_source_name,
 )
-from engine.telemetry.sliding_window import USERS, probe_source_name
 from tests.cluster_harness import AGENTS, DIAGNOSIS, MANIFEST
 from tests.shop_stream import GATEWAY, SimulatedShop
 from tests.unit.agents.test_several_incidents import ActingSwarm

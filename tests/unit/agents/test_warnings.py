@@ -2,7 +2,8 @@
 
 import pytest
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules

@@ -5,7 +5,8 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planner import AgentPlanner
+from engine.agents.stopwatch import Now
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.lifecycle import (
@@ -29,6 +30,7 @@ from engine.integrations.docker.state import DockerContainer, state_from_docker
 from engine.platforms.observed_state import ObservedState
 from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import (
+    USERS,
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
@@ -36,7 +38,7 @@ from engine.telemetry.samples import (
     Observation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, PAYMENTS, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 from tests.unit.remediation.orchestrators.test_docker_replicas import created, iso, running

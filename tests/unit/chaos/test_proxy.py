@@ -9,9 +9,9 @@ import pytest
 
 from chaos.fleet.wiring import LOOPBACK, ReservedPorts
 from chaos.link_proxy import proxy
+from chaos.link_proxy.connection import CallerConnection
 from chaos.link_proxy.exchange import LinkFailureReason
 from chaos.link_proxy.metrics import ProxiedLink
-from chaos.link_proxy.proxy import CallerConnection
 from tests.until import until
 
 GET = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"

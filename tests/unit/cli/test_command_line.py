@@ -11,7 +11,8 @@ import pytest
 import main
 from engine.assistant.ask import flow
 from engine.cli import CommandError
-from engine.cli.doctor import DoctorFinding, DoctorStatus, format_finding
+from engine.cli.doctor import format_finding
+from engine.cli.finding import DoctorFinding, DoctorStatus
 
 
 def install_command(monkeypatch: pytest.MonkeyPatch, failure: BaseException | None) -> None:

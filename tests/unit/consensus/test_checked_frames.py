@@ -5,7 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import FrameRejected
 from engine.consensus.frame_cache import ENTRY_OVERHEAD_BYTES, VerifiedFrameCache

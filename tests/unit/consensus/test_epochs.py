@@ -3,7 +3,7 @@
 import pytest
 
 from engine.consensus.checkpoint import ReplicaDiverged
-from engine.consensus.cluster.epoch_changes import EpochConfig, claim
+from engine.consensus.cluster.epoch_config import EpochConfig, claim
 from engine.consensus.cluster.policy import Limits, Rules
 from engine.consensus.effects import EpochStartProof
 from engine.consensus.epochs import Epochs

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.genesis import AgentMember
 from engine.consensus.evidence import (
     MAX_EVIDENCE_BYTES,

@@ -11,7 +11,8 @@ import pytest
 from engine.consensus.announce import EntryAnnouncement, LedgerFetch
 from engine.consensus.client import MAX_WAITING, Overloaded, Submitter
 from engine.consensus.clients import ClientTable
-from engine.consensus.cluster.epoch_changes import EpochChanges, claim
+from engine.consensus.cluster.epoch_changes import EpochChanges
+from engine.consensus.cluster.epoch_config import claim
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.effects import AnyRecord, EpochStartProof
 from engine.consensus.ledger.follower import LedgerFollower

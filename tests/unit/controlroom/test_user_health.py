@@ -17,8 +17,8 @@ from engine.stream.connection import Connected, StateReceived
 from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.wire import StateSnapshot
 from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import LinkObservation
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.samples import USERS, LinkObservation
+from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
 from tests.cluster_harness import AGENTS, MANIFEST, ClusterHarness
 

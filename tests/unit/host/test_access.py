@@ -14,7 +14,8 @@ import pytest
 from engine.host import as_user, thread_user
 from engine.host.access import has_access
 from engine.host.as_user import holds_for, may_change, may_read
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
+from engine.host.sockets import Endpoint
 from engine.host.users import User
 from tests.programs import installed
 

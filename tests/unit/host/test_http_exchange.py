@@ -8,7 +8,8 @@ import pytest
 from engine.host.effects import RequestTest
 from engine.host.http_exchange import PageRequest
 from engine.host.http_messages import ExchangeFault
-from engine.host.local import Endpoint, LocalHost
+from engine.host.local import LocalHost
+from engine.host.sockets import Endpoint
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n"
 

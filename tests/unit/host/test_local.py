@@ -8,7 +8,8 @@ import aiohttp
 import pytest
 
 from engine.host.effects import Effect, LoginTest, ProgramTest, RequestTest
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
+from engine.host.sockets import Endpoint
 from engine.telemetry.adapters.health_probe import accepts_connections
 
 

@@ -33,13 +33,11 @@ from engine.core.types import (
     IncidentStep,
     ServiceName,
 )
-from engine.incidents.views.alarms import (
-    DeadManAlarm,
-    escalation_alarms,
-)
+from engine.incidents.views.alarms import escalation_alarms
 from engine.notify import journal
 from engine.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
 from engine.notify.journal import DeliveryJournal
+from engine.notify.self_monitoring import DeadManAlarm
 from engine.notify.settings import NotifierProcessConfig, NotifyConfig
 from engine.server.notifier.notifier_process import Notifier
 from tests.cluster_harness import CHECKOUT, DIAGNOSIS, PAYMENTS, ClusterHarness

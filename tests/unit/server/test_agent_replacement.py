@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from engine.consensus.cluster.agent_generations import active_generation, publish_claim, read_claim
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.operator_requests import (
     ClusterConfigStatus,

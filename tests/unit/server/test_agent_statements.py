@@ -8,8 +8,8 @@ from engine.incidents.views import Projection
 from engine.server.engine import Engine
 from engine.stream.state import Health
 from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import LinkObservation
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.samples import USERS, LinkObservation
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, ClusterHarness
 
 NOW_MS = 1_800_000_000_000

@@ -30,12 +30,8 @@ from engine.incidents.postmortem.builder import build_postmortem
 from engine.incidents.postmortem.collector import IncidentCollector
 from engine.incidents.postmortem.sections import PostmortemSections
 from engine.incidents.proposals import client
-from engine.incidents.proposals.client import (
-    ProposalRefusedError,
-    ProposalResult,
-    ProposalStage,
-    propose_action,
-)
+from engine.incidents.proposals.client import ProposalRefusedError, propose_action
+from engine.incidents.proposals.protocol import ProposalResult, ProposalStage
 from engine.incidents.views.briefs import BriefContext, incident_brief
 from engine.incidents.views.situation import troubles
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket

@@ -13,6 +13,7 @@ from engine.telemetry.records import MetricPoint
 from engine.telemetry.samples import (
     LINK_METRICS,
     SERVICE_METRICS,
+    USERS,
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
@@ -28,7 +29,6 @@ from engine.telemetry.sliding_window import (
     MAX_LOG_ROWS,
     MAX_MISSES,
     STALE_MS,
-    USERS,
     SlidingWindow,
 )
 from tests.shop_stream import SHOP, START_MS, SimulatedShop

@@ -3,8 +3,8 @@
 import random
 
 from engine.telemetry.records import TraceSpan
-from engine.telemetry.span_join import GRACE_S
-from engine.telemetry.traces import Edge, Operation, OperationCall, TraceStatistics
+from engine.telemetry.span_join import GRACE_S, Edge, Operation
+from engine.telemetry.traces import OperationCall, TraceStatistics
 
 
 def trace(number: int, at_s: float) -> list[TraceSpan]:

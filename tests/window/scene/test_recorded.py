@@ -12,7 +12,8 @@ from controlroom.window.scene.buffers import PointBuffer
 from controlroom.window.scene.camera import overview
 from controlroom.window.scene.incident import Brush, draw
 from controlroom.window.scene.incident_timing import IncidentTiming, compute_incident_timing
-from controlroom.window.scene.labels import labels, place_labels
+from controlroom.window.scene.label_layout import place_labels
+from controlroom.window.scene.labels import labels
 from controlroom.window.scene.messages import MessageFate
 from controlroom.window.scene.model import SceneFrame, SceneModel
 from controlroom.window.scene.palette import GOLD

@@ -40,9 +40,10 @@ from engine.core.installation import COMMAND
 from engine.core.net.tls_client import verifying_context
 from engine.host import clock, identity
 from engine.host.effects import LoginTest
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
 from engine.host.processes import network_of, socket_inodes, without_root
 from engine.host.readings import reading
+from engine.host.sockets import Endpoint
 
 TIMEOUT_S = 5.0
 """Timeout for connecting and for each response."""

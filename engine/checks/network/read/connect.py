@@ -4,7 +4,8 @@ import errno
 from collections.abc import Iterable
 
 from engine.checks.reachability import ProbeOutcome
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
+from engine.host.sockets import Endpoint
 from engine.topology.proxy.model import Address
 
 _OUTCOMES = {0: ProbeOutcome.CONNECTED, errno.ECONNREFUSED: ProbeOutcome.REFUSED}

@@ -26,9 +26,10 @@ from engine.host.effects import ConnectionTest
 from engine.host.http_exchange import PageRequest, failure_reason
 from engine.host.http_messages import ExchangeFault, PageReply
 from engine.host.identity import own_pid
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
 from engine.host.processes import network_of, path_in_root
 from engine.host.readings import reading
+from engine.host.sockets import Endpoint
 from engine.topology.model import PortState
 from engine.topology.proxy.model import Address
 

@@ -14,7 +14,8 @@ from engine.checks.synthetic.flows import USER_AGENT, HttpRequest, HttpResponse,
 from engine.checks.synthetic.settings import origin_of
 from engine.host.effects import RequestTest
 from engine.host.http_exchange import ended_at, failure_reason
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
+from engine.host.sockets import Endpoint
 
 URL_CHARACTERS = "%/:?=&;,+@!$'()*[]"
 

@@ -18,10 +18,11 @@ from engine.core.procfs.tcp import TcpState
 from engine.host import files
 from engine.host.effects import ConnectionTest
 from engine.host.http_exchange import client_context
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
 from engine.host.processes import network_of, process_tree, socket_inodes
 from engine.host.procfs import read_tcp_sockets
 from engine.host.readings import reading
+from engine.host.sockets import Endpoint
 from engine.host.visibility import is_hidden
 
 TIMEOUT_S = 3.0

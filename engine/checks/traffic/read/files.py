@@ -8,7 +8,8 @@ from functools import lru_cache
 
 from engine.checks.traffic.batches import Declaration, FileBatch, in_batches, parse_file_lines
 from engine.checks.traffic.declared_formats import DeclaredLog
-from engine.checks.traffic.formats import MAX_LINE_BYTES, FormatState, Parser, RepeatFilter, Request
+from engine.checks.traffic.formats import MAX_LINE_BYTES, FormatState, RepeatFilter
+from engine.checks.traffic.log_fields import Parser, Request
 from engine.checks.traffic.read.processes import WrittenFile
 from engine.checks.traffic.read.worker import LOG_PARSER
 from engine.host.confined import WorkerError

@@ -4,7 +4,8 @@ import os
 import shlex
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.traffic.formats import AccessLogParser, Request, stamp_seconds
+from engine.checks.traffic.formats import AccessLogParser, stamp_seconds
+from engine.checks.traffic.log_fields import Request
 from engine.checks.traffic.read.processes import process_tree
 from engine.checks.traffic.recent_output import RECENT_OUTPUTS, OutputCommands
 from engine.host.effects import ProgramTest

@@ -5,8 +5,6 @@ from functools import lru_cache
 
 import msgspec
 
-__all__ = ["has_valid_syntax", "parse_quantity"]
-
 MAX_CHARACTERS = 65_536
 """A longer file is not parsed and is assumed to be valid."""
 MAX_FILES = 256

@@ -25,8 +25,6 @@ from engine.integrations.kubernetes.resources import Resource
 from engine.integrations.kubernetes.watch.shared import SharedWorkers
 from engine.platforms import tools
 
-__all__ = ["ApiError", "ClusterApi", "cluster_api", "status_error"]
-
 RESPONSE_TIMEOUT_S = 15.0
 HEARTBEAT_S = 10.0
 """Interval of a request that shows that the server responds. A silent watch does not show that."""

@@ -22,8 +22,6 @@ from engine.integrations.kubernetes.watch.api import (
     status_error,
 )
 
-__all__ = ["WatchedCollection"]
-
 PAGE_SIZE = 250
 WATCH_S = 240
 """The server ends each watch after one to two times this long, and is then asked for the next."""

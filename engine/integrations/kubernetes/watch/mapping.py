@@ -15,8 +15,6 @@ from engine.integrations.kubernetes.diagnosis.sites import namespace_map, with_n
 from engine.integrations.kubernetes.watch.namespace import caches_in_use
 from engine.topology.model import SystemMap
 
-__all__ = ["ClusterMapper"]
-
 _KINDS = (
     *("ingresses", "services", "pods", "deployments", "replicasets", "statefulsets"),
     *("daemonsets", "replicationcontrollers", "rollouts"),

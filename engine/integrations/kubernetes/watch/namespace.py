@@ -17,8 +17,6 @@ from engine.integrations.kubernetes.watch.collection import WatchedCollection
 from engine.integrations.kubernetes.watch.shared import SharedWorkers
 from engine.platforms.observed_state import StateUnavailableError
 
-__all__ = ["NamespaceCache", "caches_in_use", "describe_gaps", "namespace_cache"]
-
 _CLUSTER_WIDE = SharedWorkers[WatchedCollection]()
 
 

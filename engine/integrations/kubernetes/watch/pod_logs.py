@@ -14,8 +14,6 @@ from engine.integrations.kubernetes.logs import rfc3339
 from engine.integrations.kubernetes.watch.api import ApiError, ClusterApi
 from engine.integrations.kubernetes.watch.namespace import namespace_cache
 
-__all__ = ["PodLog", "pod_log_opener"]
-
 MAX_QUEUED_CHUNKS = 16
 MAX_LINE_BYTES = 64 << 10
 """A longer line is passed on in pieces."""

@@ -6,8 +6,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Protocol
 
-__all__ = ["SharedWorkers"]
-
 LINGER_S = 20.0
 """How long a worker outlives its last user. The actuator reopens its readers at each fleet change."""
 

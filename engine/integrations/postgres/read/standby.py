@@ -9,9 +9,10 @@ from urllib.parse import parse_qsl, unquote, urlencode, urlsplit
 
 from engine.checks.datastores.read.access import StoreAccess
 from engine.host.effects import ConnectionTest
-from engine.host.local import HOST, Endpoint
+from engine.host.local import HOST
 from engine.host.processes import network_of
 from engine.host.readings import reading
+from engine.host.sockets import Endpoint
 from engine.integrations.postgres.standby import Standby
 
 SILENT_MS = 5_000

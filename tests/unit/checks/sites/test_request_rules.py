@@ -8,7 +8,7 @@ from engine.checks.sites.findings import is_minor
 from engine.checks.sites.history import ProbeHistory, ProbeResult
 from engine.checks.sites.settings import SiteConfig
 from engine.checks.sites.targets import backend_targets, page_targets
-from engine.checks.traffic.formats import Request
+from engine.checks.traffic.log_fields import Request
 from engine.checks.traffic.visited_pages import VisitedPages
 from engine.host.http_messages import ExchangeFault, PageReply
 from engine.topology.model import Route, Site

@@ -8,7 +8,8 @@ from engine.checks.collector import CheckContext, ServiceTarget
 from engine.checks.traffic.clients import ClientResolver, verified_count
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 from engine.checks.traffic.declared_formats import declared_logs
-from engine.checks.traffic.formats import AccessLogParser, Request
+from engine.checks.traffic.formats import AccessLogParser
+from engine.checks.traffic.log_fields import Request
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.sites import ProxySites
 from engine.checks.traffic.streams import AccessLogStream

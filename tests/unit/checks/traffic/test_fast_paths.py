@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from engine.checks.traffic import batches, load
 from engine.checks.traffic.clients import is_health_path, is_own_probe
-from engine.checks.traffic.formats import Request
 from engine.checks.traffic.load import CLIENT, ROUTE, USER_AGENT, SiteLoad, Tally
+from engine.checks.traffic.log_fields import Request
 from engine.checks.traffic.monitor import LogMonitor
 from engine.checks.traffic.routes import (
     RouteTable,

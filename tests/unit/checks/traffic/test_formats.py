@@ -10,12 +10,8 @@ from pathlib import Path
 import pytest
 
 from engine.checks.traffic.clients import ClientResolver, is_robot
-from engine.checks.traffic.formats import (
-    AccessLogParser,
-    Request,
-    is_successful_request,
-    stamp_seconds,
-)
+from engine.checks.traffic.formats import AccessLogParser, is_successful_request, stamp_seconds
+from engine.checks.traffic.log_fields import Request
 from engine.checks.traffic.routes import MAX_ROUTES, RouteTable, path_of
 from engine.checks.traffic.streams import AccessLogStream
 

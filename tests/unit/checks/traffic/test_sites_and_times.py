@@ -10,7 +10,7 @@ from engine.checks.model import FindingSeverity
 from engine.checks.traffic.collectors import TrafficCollector
 from engine.checks.traffic.declared_formats import declared_logs
 from engine.checks.traffic.findings import LogContext, log_findings
-from engine.checks.traffic.formats import Request
+from engine.checks.traffic.log_fields import Request
 from engine.checks.traffic.monitor import LogMonitor
 from engine.checks.traffic.read.discovery import MAX_LOGS_PER_SERVICE
 from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig

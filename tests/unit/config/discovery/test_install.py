@@ -9,10 +9,11 @@ import pytest
 import yaml
 
 from engine.cli import install_systemd
-from engine.cli.install_systemd import _unit_environment, unit_text
+from engine.cli.install_systemd import _unit_environment
 from engine.cli.installed_units import installed_units
 from engine.cli.instance_config import PendingSettings, pending_settings
 from engine.cli.own_container import host_view_of, own_container_id
+from engine.cli.unit_files import unit_text
 from engine.cli.unit_paths import engine_unit_path
 from engine.config.discovery.container_files import (
     KubernetesInstall,

@@ -3,9 +3,8 @@
 import msgspec
 import pytest
 
-from engine.consensus.cluster.epoch_changes import (
-    MAX_CHANGES,
-    EpochChanges,
+from engine.consensus.cluster.epoch_changes import MAX_CHANGES, EpochChanges
+from engine.consensus.cluster.epoch_config import (
     EpochConfig,
     claim,
     describe_epoch_changes,

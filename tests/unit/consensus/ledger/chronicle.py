@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from engine.consensus.cluster.epoch_changes import claim
+from engine.consensus.cluster.epoch_config import claim
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.commit_certificate import Seal

@@ -8,7 +8,7 @@ import pytest
 
 from engine.cli.verify import VerificationFailed, verify
 from engine.consensus.cluster.certificate import sign_body
-from engine.consensus.cluster.epoch_changes import EpochConfig, PolicyEpochStart
+from engine.consensus.cluster.epoch_config import EpochConfig, PolicyEpochStart
 from engine.consensus.cluster.policy import DRILL_RULES, Automation
 from engine.consensus.commit_certificate import InvalidProof, Seal
 from engine.consensus.committee import Committee

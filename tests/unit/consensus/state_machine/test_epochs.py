@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.policy import (
     DRILL_RULES,
     Automation,

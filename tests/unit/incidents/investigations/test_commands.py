@@ -26,12 +26,8 @@ from engine.cli.temporary_llm_worker import temporary_llm_worker
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.incidents.opinions.store import InvestigationStore
-from engine.incidents.proposals.client import (
-    LOOP_CLIENT,
-    ProposalResult,
-    ProposalStage,
-    client_key_file,
-)
+from engine.incidents.proposals.client import LOOP_CLIENT, client_key_file
+from engine.incidents.proposals.protocol import ProposalResult, ProposalStage
 from engine.llm.investigation.record import InvestigationStatus
 from engine.server.views.investigation_queue import run_in_process
 from engine.stream.remote_queries import remote_query_error

@@ -1,7 +1,7 @@
 """After an unsuccessful restart, the advice is neither to restart again nor to wait."""
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
     ChangeInitiator,
     FaultKind,
@@ -13,10 +13,11 @@ from engine.core.types import (
     ServiceChangeObserved,
     ServiceName,
 )
+from engine.core.types import ChangeInitiator as Who
 from engine.incidents.views.alarms import escalation_alarms
 from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import LinkObservation, StatusObservation
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.samples import USERS, LinkObservation, StatusObservation
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, ClusterHarness
 
 T = 1_800_000_000_000

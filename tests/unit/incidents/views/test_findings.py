@@ -34,7 +34,7 @@ from engine.summary.findings import as_past, failing_routes
 from engine.summary.formatting import describe_impact
 from engine.summary.model import IncidentSummary, UserImpact
 from engine.summary.traffic_impact import MeasuredTraffic
-from engine.telemetry.sliding_window import USERS
+from engine.telemetry.samples import USERS
 from tests.cluster_harness import AGENTS, OPERATOR
 from tests.unit.agents.checked_site import DB, PROXY, WEB, WIKI
 from tests.unit.incidents.views.findings_site import (

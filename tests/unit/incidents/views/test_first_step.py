@@ -16,9 +16,10 @@ from engine.core.types import (
     PlanAssessed,
     ServiceName,
 )
-from engine.incidents.views.alarms import EscalationAlarm, escalation_alarms
+from engine.incidents.views.alarms import escalation_alarms
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.supervisord.binding import Supervisord
+from engine.notify.engine_status import EscalationAlarm
 from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow

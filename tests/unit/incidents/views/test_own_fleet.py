@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.policy import Automation, Rules
-from engine.core.lifecycle import NOT_RUN_YET, ProcessLifecycle, ProcessLifecycleState, Who
+from engine.core.lifecycle import NOT_RUN_YET, ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
     Anomaly,
     FaultKind,
@@ -18,6 +18,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.core.types import ChangeInitiator as Who
 from engine.incidents.views import Projection
 from engine.integrations.command.binding import CommandBinding
 from engine.integrations.supervisord.binding import Supervisord
@@ -25,13 +26,14 @@ from engine.stream.service_status import with_service_status
 from engine.stream.state import Health
 from engine.telemetry.cadence import UNDECLARED
 from engine.telemetry.samples import (
+    USERS,
     AlertObservation,
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, ANOMALY, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 
 NOW_MS = 1_800_000_000_000

@@ -10,7 +10,7 @@ from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, ServiceName, StartService
 from engine.integrations.supervisord.binding import Supervisord
-from engine.integrations.supervisord.change import call_supervisord
+from engine.integrations.supervisord.client import call_supervisord
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.start_service import StartServiceHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor

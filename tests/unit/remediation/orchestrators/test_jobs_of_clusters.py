@@ -9,10 +9,10 @@ import pytest
 from engine.core.lifecycle import (
     OrchestratorPhase,
     ProcessLifecycleState,
-    Who,
     track_lifecycle,
     with_orchestrator_report,
 )
+from engine.core.types import ChangeInitiator as Who
 from engine.core.types import InstanceId, RestartService, ServiceChangeKind, ServiceName
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.jobs import parse_job_states

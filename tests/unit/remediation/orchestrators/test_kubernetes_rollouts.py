@@ -5,7 +5,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.core.lifecycle import OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 from engine.core.types import InstanceId, RestartService, RollBack, ServiceName
 from engine.integrations.kubernetes import change
 from engine.integrations.kubernetes.binding import Kubernetes

@@ -2,7 +2,8 @@
 
 import pytest
 
-from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.core.lifecycle import OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 from engine.integrations.supervisord.state import (
     logged_signal,
     previous_exit,

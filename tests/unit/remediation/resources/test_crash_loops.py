@@ -2,7 +2,8 @@
 
 from msgspec.structs import replace
 
-from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.core.lifecycle import OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
 from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.crash_loops import (
     CrashLoopState,

@@ -9,12 +9,12 @@ from engine.core.lifecycle import (
     ProcessLifecycle,
     ProcessLifecycleState,
     ServiceLifecycleEvent,
-    What,
-    Who,
     track_lifecycle,
     with_healthy_response,
     with_orchestrator_report,
 )
+from engine.core.types import ChangeInitiator as Who
+from engine.core.types import ServiceChangeKind as What
 from engine.platforms.observed_state import ObservedState
 
 T = 1_000_000

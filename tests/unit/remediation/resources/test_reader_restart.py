@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from engine.core.clock import SystemClock
-from engine.core.lifecycle import Who
+from engine.core.types import ChangeInitiator as Who
 from engine.integrations.command.binding import CommandBinding
 from engine.platforms.observed_state import ObservedState
 from engine.remediation.resources.executor_store import ExecutorStore

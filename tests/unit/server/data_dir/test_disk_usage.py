@@ -9,7 +9,7 @@ from engine.cli.doctor_disk import examine_disk
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.core.io.files import MIN_FREE_BYTES
 from engine.core.paths import DataPaths
-from engine.incidents.views.alarms import DISK_ALARM_RESET_MS, LowDiskAlarm
+from engine.notify.self_monitoring import DISK_ALARM_RESET_MS, LowDiskAlarm
 from engine.server.data_dir.contents import (
     GIB,
     KINDS,

@@ -9,8 +9,8 @@ from engine.cli import agent, move_agents
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.paths import DataPaths
 from engine.core.types import AuthorId, CommandId, MemberMoved
-from engine.server.nodes.engine_reporter import ENGINE
 from engine.server.nodes.enrolment import hosted_at, set_hosted_agents
+from engine.server.nodes.reports import ENGINE
 from tests.cluster_harness import COMMUNICATION
 from tests.unit.server.nodes.test_reports import FLEET
 

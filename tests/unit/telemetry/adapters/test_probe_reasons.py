@@ -15,7 +15,8 @@ from engine.core.clock import SystemClock
 from engine.telemetry import probe_failures as reasons
 from engine.telemetry.adapters.health_probe import probe, run_health_check
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
-from engine.telemetry.adapters.synthetic_probe import ProbeSource, SyntheticProbe
+from engine.telemetry.adapters.prometheus_settings import ProbeSource
+from engine.telemetry.adapters.synthetic_probe import SyntheticProbe
 from engine.telemetry.healthy_once import HealthyOnceUrls
 from engine.telemetry.redirects import RequestTarget, redirect_target
 from engine.telemetry.samples import HealthCheckResult, LinkObservation, Observation

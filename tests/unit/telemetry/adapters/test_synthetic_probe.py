@@ -7,15 +7,11 @@ from aiohttp.test_utils import TestServer
 from engine.core.clock import SystemClock
 from engine.telemetry.adapters.health_probe import probe
 from engine.telemetry.adapters.prometheus_api import PrometheusConfig
-from engine.telemetry.adapters.synthetic_probe import (
-    REQUESTS_PER_QUERY,
-    ProbeSource,
-    SyntheticProbe,
-)
+from engine.telemetry.adapters.prometheus_settings import ProbeSource
+from engine.telemetry.adapters.synthetic_probe import REQUESTS_PER_QUERY, SyntheticProbe
 from engine.telemetry.healthy_once import HealthyOnceUrls
 from engine.telemetry.probe_schedule import RequestOutcome
-from engine.telemetry.samples import LinkObservation, Observation
-from engine.telemetry.sliding_window import USERS
+from engine.telemetry.samples import USERS, LinkObservation, Observation
 from engine.telemetry.source_register import SourceRegister
 
 NOW_MS = 1 << 60
