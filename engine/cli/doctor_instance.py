@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from engine.cli.doctor_databases import database_rights
+from engine.checks.datastores.database import FIX_PERMISSION
 from engine.cli.doctor_isolation import isolation_findings
 from engine.cli.doctor_ledger import ledger_faults
 from engine.cli.doctor_notify import unusable_secret
@@ -29,6 +29,7 @@ from engine.core.types import DropReason
 from engine.incidents.postmortem.escaping import plain
 from engine.notify.engine_status import FAILING_CHANNEL, FAILING_HANDOVER
 from engine.server.actuator.actuator_status import wait_for_actuator
+from engine.server.delivery.check_socket import read_report
 from engine.server.views.notifier_client import NOTIFIER_SILENT, notify_settings_of
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
@@ -46,6 +47,20 @@ STATUSES = {
 }
 
 _INSTALLED_HINT = f"systemctl status --all '{PACKAGE}*'"
+
+
+def database_rights(paths: DataPaths) -> Iterator[DoctorFinding]:
+    """Report for each SQL database on this machine whether a fix may end its sessions."""
+    report = asyncio.run(read_report(paths.checks_socket))
+    if report is None:
+        return  # Other checks report an actuator that does not respond.
+    missing = {it.service: it.summary for it in report.findings if it.check == FIX_PERMISSION.id}
+    for it in report.collectors:
+        if it.service in missing and FIX_PERMISSION.id in it.checks:
+            yield DoctorFinding("database", DoctorStatus.OPTIONAL, plain(missing[it.service]))
+        elif FIX_PERMISSION.id in it.checks and report.has_cleared(FIX_PERMISSION.id, it.service):
+            detail = f"fixes may cancel queries and end sessions of {it.service}"
+            yield DoctorFinding("database", DoctorStatus.OK, detail)
 
 
 def newest_data_dir() -> Path | None:

@@ -11,12 +11,12 @@ from pathlib import Path
 
 from engine.cli.doctor_llm import examine_llm
 from engine.cli.doctor_notify import examine_handover, examine_notify
-from engine.cli.doctor_secrets import examine_secrets
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.config.loader import EngineSettings, read_settings
 from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.aws.bindings import Binding
+from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.lifecycle import OrchestratorPhase
@@ -35,6 +35,21 @@ from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
 from engine.telemetry.log_rotation import current_file
 
 RESPONSE_TIMEOUT_S = 5.0
+
+
+def examine_secrets(settings: EngineSettings) -> Iterator[DoctorFinding]:
+    """Fetch each secret with the user's credentials. The checks that follow can then use them."""
+    references = settings.secret_references()
+    AWS_SECRETS.add(references)
+    asyncio.run(AWS_SECRETS.prefetch(*references))
+    for variable in references:
+        try:
+            AWS_SECRETS.read(variable)
+        except Malformed as error:
+            remedy = f"check {variable} in [secrets], and your AWS permissions"
+            yield DoctorFinding("secrets", DoctorStatus.MISSING, str(error), remedy)
+        else:
+            yield DoctorFinding("secrets", DoctorStatus.OK, f"{variable} can be read")
 
 
 def examine_settings(file: Path, deployment: str = "") -> Iterator[DoctorFinding]:

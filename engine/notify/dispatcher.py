@@ -4,25 +4,70 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from engine.core.codec import Malformed
 from engine.core.signing import Signer
 from engine.notify.crash_warnings import CrashWarnings
 from engine.notify.delivery import DeliveryMode, DeliveryOptions
-from engine.notify.engine_status import EngineStatusReport, EscalationAlarm
+from engine.notify.engine_status import EngineStatusReport, EscalationAlarm, NotificationStage
 from engine.notify.escalation import PageState, PagingEscalations
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.message import NotificationMessage, message_of
-from engine.notify.notices import notice_messages
+from engine.notify.grouping import NotificationGrouper, notification_name
+from engine.notify.message import NotificationMessage, message_of, to_plain_line
 from engine.notify.novelty import AlarmCauses
-from engine.notify.ongoing import with_ongoing
 from engine.notify.responses import NotificationResponse, NotifierOutbox
 from engine.notify.self_monitoring import ENGINE_SILENCE_MS, NOTHING_OBSERVED, Observed, SelfMonitor
 from engine.notify.settings import NotifyConfig
 from engine.notify.warnings import WarningGrouper
+from engine.summary.formatting import capitalize_first
+from engine.summary.impact import MIN_IMPACT_PERMILLE
+
+MAX_TITLE = 100
 
 MAX_REMEMBERED_NOTIFICATIONS = 500
 """Maximum number of notifications whose incident key is remembered."""
+
+
+def with_ongoing(
+    message: NotificationMessage, situation: EngineStatusReport
+) -> NotificationMessage:
+    """Add a note on other open incidents or failing user requests to a "resolved" notification.
+
+    A resolution is announced some time after the incident closes, so it can arrive during the next
+    outage. Any other message is returned unchanged.
+    """
+    if not message.is_over or not message.settled:
+        return message
+    return replace(message, ongoing=_describe(situation))
+
+
+def _describe(situation: EngineStatusReport) -> str:
+    incidents = [it for it in situation.troubles if not it.is_own]
+    if incidents:
+        worst = max(incidents, key=lambda it: (it.stage.rank, it.since_ms))
+        title = to_plain_line(worst.title, MAX_TITLE).rstrip(".")
+        if len(incidents) == 1:
+            return f"{worst.key} is still open: {title}"
+        return f"{len(incidents)} other incidents are still open, including {worst.key}: {title}"
+    if situation.users is not None and situation.users.failing >= MIN_IMPACT_PERMILLE:
+        return "user requests are failing now"
+    return ""
+
+
+def notice_messages(status: EngineStatusReport) -> list[NotificationMessage]:
+    """Return one message for each recent change of the fleet."""
+    return [
+        NotificationMessage(
+            name=notification_name(status.cluster, f"fleet {it.epoch}"),
+            fleet=status.fleet,
+            stage=NotificationStage.OVER,
+            title=capitalize_first(it.text),
+            since_ms=it.at_ms,
+            ended_ms=it.at_ms,
+            is_notice=True,
+        )
+        for it in status.fleet_notices
+    ]
 
 
 class ChannelProfile(NamedTuple):

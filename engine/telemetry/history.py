@@ -5,6 +5,7 @@ Metrics are stored as samples, and spans and log lines as counts per time bin
 mining and span joining happen once, here; a detector subscribes to the results (``HistorySubscriber``).
 """
 
+import re
 from array import array
 from collections.abc import Callable, Sequence
 from itertools import pairwise
@@ -12,13 +13,18 @@ from typing import NamedTuple
 
 from engine.telemetry.bins import BIN_S, Binned
 from engine.telemetry.context import ChangeEvent
-from engine.telemetry.queues import is_queue
 from engine.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.severity import HIGH_SEVERITY, severity_rank
 from engine.telemetry.span_join import SpanListener
 from engine.telemetry.templates import TemplateMiner
 from engine.telemetry.traces import TraceStatistics
+
+_QUEUE = re.compile(r"(?i)(?:queue|backlog|pending|unacked|messages_ready|consumer_?lag|waiting)")
+_OTHER = re.compile(
+    r"(?i)seconds|duration|latency|time|_ms\b|age|total|count(?:er)?\b|rate|max|limit|capacity|bytes"
+)
+"""Words that indicate a waiting time, a throughput or a capacity instead of a length."""
 
 MAX_SAMPLES = 2_048
 """Maximum number of samples kept per series. Trimming happens when there are twice as many."""
@@ -27,6 +33,12 @@ MIN_SAMPLES = 128
 MAX_SERIES = 50_000
 MAX_LOG_KEYS = 20_000
 """Maximum number of (service, template) pairs that are counted."""
+
+
+def is_queue(metric: str) -> bool:
+    """Check whether a metric's name indicates a queue length."""
+    name = metric.partition("{")[0]
+    return _QUEUE.search(name) is not None and _OTHER.search(name) is None
 
 
 class MetricSeries:

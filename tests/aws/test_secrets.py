@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from engine.checks.collector import CheckUnavailableError
 from engine.checks.datastores.read.credentials import configured_password
-from engine.cli.doctor_secrets import examine_secrets
+from engine.cli.doctor_settings import examine_secrets
 from engine.cli.finding import DoctorStatus
 from engine.config.loader import EngineSettings
 from engine.core.aws import secret_store

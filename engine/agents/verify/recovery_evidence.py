@@ -4,25 +4,26 @@ from collections.abc import Iterator
 
 from engine.agents.diagnose.incident_findings import IncidentFindings
 from engine.agents.stopwatch import Now
-from engine.agents.verify.shifted_baselines import (
-    FADE_MS,
-    is_slowness_learned,
-    services_with_expiring_anomalies,
-)
+from engine.analysis.detection.bursts import MAX_BURST_BINS
 from engine.checks.traffic.cusum import AWAIT_SUCCESS_MS, WINDOW_MS
 from engine.checks.traffic_readings import FailedRequests
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.probation import relapsed_incidents
-from engine.core.types import IncidentKey, ServiceName, SignalId, SignalKind
+from engine.core.types import Anomaly, IncidentKey, ServiceName, SignalId, SignalKind
 from engine.diagnosis.scope import causes_of, is_user_facing, other_scopes, scope_of
 from engine.diagnosis.timing import MAX_DETECTION_MS
 from engine.symptoms.change_suspects import unloaded_undo
 from engine.symptoms.exception_surges import ERROR_LEVELS, own_error_spike
 from engine.symptoms.recovery import ALARM_PERMILLE
-from engine.symptoms.sustained_anomalies import onsets_ms
+from engine.symptoms.sustained_anomalies import find_sustained_anomalies, onsets_ms
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.topology.health import Availability
+
+MARGIN_BINS = 4
+"""An anomaly this close to becoming the baseline counts, because its onset is an estimate."""
+FADE_MS = 180_000
+"""How long an anomaly that has become the baseline takes to disappear."""
 
 PROBATION_MS = 900_000
 """How long a fault must stay away before its fix earns trust."""
@@ -31,6 +32,30 @@ DRAIN_MS = 40_000
 """How long an incident waits for a worker to catch up with its queue."""
 AWAIT_WORK_MS = 60_000
 """How long an incident waits for a worker's next job. An idle worker has not failed."""
+
+
+def services_with_expiring_anomalies(window: SlidingWindow, now_ms: int) -> set[ServiceName]:
+    """Return the services with a sustained anomaly that is about to become the baseline."""
+    return {
+        it.signal.service
+        for it in find_sustained_anomalies(window, window.manifest, now_ms)
+        if it.samples >= MAX_BURST_BINS - MARGIN_BINS and it.likelihood_permille >= ALARM_PERMILLE
+    }
+
+
+def is_slowness_learned(anomaly: Anomaly, window: SlidingWindow) -> bool:
+    """Check whether the calls that ``anomaly`` found slow still are, and their baseline has followed."""
+    signal = anomaly.signal
+    series = window.links.get((signal.caller, signal.service))
+    if signal.kind is not SignalKind.LATENCY or series is None:
+        return False
+    steps = (it.counts for it in reversed(series.steps(0, series.last_ms or 0)))
+    newest = next((it for it in steps if it.requests), None)
+    # The detector stops firing long before the baseline has caught up.
+    limit = (3 * anomaly.expected_permille + anomaly.observed_permille) / 4_000
+    return (
+        newest is not None and min(series.habit.late_share, newest.late / newest.requests) > limit
+    )
 
 
 class RecoveryEvidence:

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from engine.agents.fixes.plan_doubts import restart_doubt
 from engine.agents.past_attempts import recovered_before_action
-from engine.agents.verify.shifted_baselines import is_slowness_learned
+from engine.agents.verify.recovery_evidence import is_slowness_learned
 from engine.agents.vote.assessment import assess_plan
 from engine.analysis.detection.live_detector import LiveDetector
 from engine.checks.traffic_readings import FailedRequests, PeerWait, ServiceSockets

@@ -7,12 +7,11 @@ from functools import partial
 import pytest
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
-from engine.checks.coverage import coverage_of
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.host.read.dns import MAX_SERVICES, DnsCollector
 from engine.checks.mapping.coverage import site_gaps, unmapped_servers
 from engine.checks.model import CollectorStatus
-from engine.checks.printing import InspectionStatus, overall_status
+from engine.checks.printing import InspectionStatus, coverage_of, overall_status
 from engine.checks.runner import MAX_COLLECTORS, CheckScheduler
 from engine.checks.settings import ChecksConfig
 from engine.checks.traffic.collectors import TrafficCollector

@@ -3,6 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from functools import cached_property
+from typing import Any
 
 from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.integrations.kubernetes.diagnosis.cluster import (
@@ -19,10 +20,6 @@ from engine.integrations.kubernetes.diagnosis.messages import (
     insufficient_resource,
     parse_object_fault,
 )
-from engine.integrations.kubernetes.diagnosis.node_matching import (
-    selects_node,
-    tolerates_node,
-)
 from engine.integrations.kubernetes.diagnosis.objects import KubernetesObject
 from engine.integrations.kubernetes.diagnosis.quotes import (
     constraint_field,
@@ -33,9 +30,52 @@ from engine.integrations.kubernetes.diagnosis.quotes import (
 from engine.integrations.kubernetes.diagnosis.state import Pod, unix_ms
 from engine.integrations.kubernetes.diagnosis.value_parsing import parse_quantity
 
+_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+_CONDITION_TAINT_PREFIX = "node.kubernetes.io/"
+"""Kubernetes sets such taints while a node is cordoned or unhealthy, and removes them afterwards."""
+
 CLAIM = "PersistentVolumeClaim"
 USABLE_NODE_SHARE = 0.85
 """The share of a node that one pod can use. Per-node daemons take the rest."""
+
+
+def selects_node(pod: Pod, node: KubernetesObject) -> bool:
+    """Check whether a node matches a pod's node selector and required node affinity."""
+    labels = node.metadata.labels
+    required = ((pod.spec.affinity or {}).get("nodeAffinity") or {}).get(_REQUIRED) or {}
+    return pod.spec.node_selector.items() <= labels.items() and any(
+        all(_holds(it, labels) for it in term.get("matchExpressions") or ())
+        and all(
+            _holds(it, {"metadata.name": node.metadata.name})
+            for it in term.get("matchFields") or ()
+        )
+        for term in required.get("nodeSelectorTerms") or [{}]
+    )
+
+
+def tolerates_node(pod: Pod, node: KubernetesObject) -> bool:
+    """Check whether a pod tolerates the taints that the node would keep if it were healthy and open."""
+    return all(
+        any(_tolerates(it, taint) for it in pod.spec.tolerations or ())
+        for taint in node.spec.get("taints") or ()
+        if taint.get("effect") != "PreferNoSchedule"
+        and not str(taint.get("key")).startswith(_CONDITION_TAINT_PREFIX)
+    )
+
+
+def _holds(requirement: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
+    """Check one requirement of a node affinity. Numeric comparisons need only the label."""
+    value, operator = labels.get(str(requirement.get("key"))), requirement.get("operator")
+    is_list = operator in ("In", "NotIn")
+    is_found = value in (requirement.get("values") or ()) if is_list else value is not None
+    return is_found != (operator in ("NotIn", "DoesNotExist"))
+
+
+def _tolerates(toleration: Mapping[str, Any], taint: Mapping[str, Any]) -> bool:
+    fields = ("key", "effect")
+    is_same = all(toleration.get(it) in (None, "", taint.get(it)) for it in fields)
+    has_value = (toleration.get("value") or "") == (taint.get("value") or "")
+    return is_same and (has_value or toleration.get("operator") == "Exists")
 
 
 class SchedulingDiagnoser:

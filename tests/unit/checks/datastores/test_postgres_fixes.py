@@ -13,7 +13,7 @@ from engine.checks.collector import ServiceTarget
 from engine.checks.datastores import fix_targets, locks
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.runner import CheckScheduler
-from engine.cli.doctor_databases import database_rights
+from engine.cli.doctor_instance import database_rights
 from engine.cli.finding import DoctorStatus
 from engine.cli.monitoring_accounts import offer_accounts
 from engine.cli.prompts import TerminalPrompter
