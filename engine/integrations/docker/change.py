@@ -12,7 +12,7 @@ from engine.integrations.docker.read import (
     is_container_halted,
     running_containers,
 )
-from engine.integrations.docker.releases import release
+from engine.integrations.docker.releases import release, replicas, scale
 from engine.integrations.docker.replicas import current
 from engine.integrations.docker.state import (
     DRAINED_SUFFIX,
@@ -26,6 +26,8 @@ from engine.platforms import tools
 from engine.platforms.action_context import ActionContext
 from engine.platforms.observed_state import StateUnavailableError
 from engine.platforms.tools import ActionRefusedError
+
+__all__ = ["replicas", "scale"]  # Part of this module's interface in engine.platforms.registry.
 
 MIN_RESTART_TIMEOUT_S = 120.0
 TO_STOP_S, TO_START_S = 10, 5
