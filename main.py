@@ -23,8 +23,8 @@ if sys.version_info < (3, 14):  # An older Python cannot parse the modules below
 from engine import VERSION
 from engine.cli import CommandError
 from engine.cli.command_table import COMMANDS, FIRST_EXAMPLES, GROUPS, HEADINGS, Command
+from engine.cli.common.redacted_output import redacted_output
 from engine.cli.program import NAME, platform_error, use_utf8_output
-from engine.cli.redacted_output import redacted_output
 from engine.core.installation import INSTALLED
 from engine.core.redaction import redact_output
 from engine.migrations.command_lines import current_arguments
@@ -60,12 +60,14 @@ def read_recording(ledger: Path, progress: Callable[[str], None]) -> object:
 
     This function is passed to the UI, which may not import ledger code itself.
     """
-    return importlib.import_module("engine.incidents.replay").read_recording(ledger, progress)
+    return importlib.import_module("engine.reports.incidents.replay").read_recording(
+        ledger, progress
+    )
 
 
 def open_past(place: Path) -> object:
     """Open the incident history of the given data directory or ledger, for the console."""
-    past = importlib.import_module("engine.incidents.postmortem.history")
+    past = importlib.import_module("engine.reports.incidents.postmortem.history")
     return past.IncidentHistory(past.ledger_at(place), for_people=True)
 
 
@@ -80,20 +82,20 @@ def answer_question(
     if not isinstance(place, Path):
         yield "waiting for the engine …"
         try:
-            there = importlib.import_module("engine.cli.engine_selection")
+            there = importlib.import_module("engine.cli.common.engine_selection")
             yield there.remote_output(place, ("ask", text), width)
         except CommandError as error:
             raise ValueError(str(error)) from None
         return None
-    asking = importlib.import_module("engine.assistant.ask.flow")
-    loop = importlib.import_module("engine.assistant.investigations.questions")
+    asking = importlib.import_module("engine.reports.assistant.ask.flow")
+    loop = importlib.import_module("engine.reports.assistant.investigations.questions")
     return (yield from asking.generate_answers(place, text, width, loop.investigate_question))
 
 
 def request_investigation(place: "Path | RemoteEngine", incident: str) -> str:
     """Ask an engine to let a model investigate ``incident``, and return a message for the console."""
     try:
-        command = importlib.import_module("engine.cli.investigate")
+        command = importlib.import_module("engine.cli.incident.investigate")
         return str(command.request_in_background(place, incident))
     except CommandError as error:
         raise ValueError(str(error)) from None
@@ -107,7 +109,9 @@ def name_sender(place: Path, service: str, name: str) -> str:
     """
     try:
         return str(
-            importlib.import_module("engine.cli.fleet").resolve_unknown_name(place, service, name)
+            importlib.import_module("engine.cli.fleet.command").resolve_unknown_name(
+                place, service, name
+            )
         )
     except (CommandError, OSError) as error:
         raise ValueError(str(error)) from None
@@ -115,7 +119,7 @@ def name_sender(place: Path, service: str, name: str) -> str:
 
 def ensure_extras(extras: Sequence[str], packages: Sequence[str], *, install: bool) -> None:
     """Make sure that the optional packages that a UI needs are installed."""
-    importlib.import_module("engine.cli.extras").ensure(extras, packages, install=install)
+    importlib.import_module("engine.cli.common.extras").ensure(extras, packages, install=install)
 
 
 def run_aws_demo(*, install: bool) -> int:
@@ -390,7 +394,7 @@ def main(arguments: list[str]) -> int:
             return FAILED
         mend = "run make venv, then use .venv/bin/python"
         if INSTALLED:
-            mend = str(importlib.import_module("engine.cli.extras").install_command())
+            mend = str(importlib.import_module("engine.cli.common.extras").install_command())
         complain(chosen, f"{error.name} is not installed: {mend}")
         return FAILED
     except Exception as error:  # The last-resort handler of the whole program.

@@ -13,7 +13,7 @@ from engine.core.redaction import redact_output
 from engine.core.redaction.names import holds_credential, is_secret_name
 from engine.core.redaction.rules import credentials_in
 from engine.migrations.settings import standard_names
-from engine.notify.secrets import required_secrets, variable_of
+from engine.outputs.notify.secrets import required_secrets, variable_of
 from infra.account_facts import Statement
 from infra.target import AwsClient
 

@@ -8,7 +8,6 @@ from engine.consensus.cluster.certificate import certificate_digest, plan_digest
 from engine.consensus.cluster.effective_policy import Amendments
 from engine.consensus.cluster.epoch_config import AmendedEpochStart, EpochConfig, claim
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
-from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.genesis import (
     ACTUATOR,
     PROBE,
@@ -69,6 +68,7 @@ from engine.core.types import (
     StepTimedOut,
     Submission,
 )
+from engine.observe.fleet.manifest import Manifest, read_manifest
 
 SHOP = Path(__file__).resolve().parents[1] / "assets" / "fleets" / "shop.toml"
 MANIFEST = read_manifest(SHOP)

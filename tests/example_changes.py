@@ -5,9 +5,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.changes.model import Change, JudgedChange, route_digest
-from engine.changes.store.change_log import ChangeLog
-from engine.changes.verdicts.ids import Metric, Reason
 from engine.core.codec import digest_of
 from engine.core.types import (
     ChangeKind,
@@ -17,6 +14,9 @@ from engine.core.types import (
     ObjectRef,
     ServiceName,
 )
+from engine.observe.changes.model import Change, JudgedChange, route_digest
+from engine.observe.changes.store.change_log import ChangeLog
+from engine.observe.changes.verdicts.ids import Metric, Reason
 
 HEALTHY, UNHEALTHY, INCONCLUSIVE = ChangeVerdict
 ROUTE = "GET /cart"

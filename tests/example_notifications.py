@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 from msgspec.structs import replace
 
-from engine.agents.detect.sources import sources_of
+from engine.agents.planning.detect.sources import sources_of
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.installation import COMMAND, PACKAGE
 from engine.core.types import (
@@ -32,18 +32,18 @@ from engine.core.types import (
     SignalKind,
     SymptomSourcesCited,
 )
-from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
-from engine.incidents.views.situation import closed_incident_summaries, troubles
-from engine.incidents.views.timelines import IncidentTimelines
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.message import NotificationMessage, lines_of
-from engine.notify.pages import phone_lines
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import AlertObservation, LogObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.message import NotificationMessage, lines_of
+from engine.outputs.notify.pages import phone_lines
+from engine.outputs.summary.impact import ImpactTracker
+from engine.reports.incidents.postmortem.ledger_reader import LedgerFileReplayer
+from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from engine.stream.state import ScreenState, SloRow
-from engine.summary.impact import ImpactTracker
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import AlertObservation, LogObservation
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,

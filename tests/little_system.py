@@ -7,8 +7,8 @@ their callees, so slowness, errors and silence propagate upstream.
 import random
 from collections.abc import Callable, Iterator, Mapping
 
-from engine.telemetry.history import History
-from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.records import LogRecord, MetricPoint, TraceSpan
 
 SERVICES: tuple[str, ...] = ("front", "shop", "search", "pay", "store")
 CALLS: tuple[tuple[str, str], ...] = (

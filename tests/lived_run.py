@@ -9,17 +9,17 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.agents.detect.detection import anomalies, incident_subject
-from engine.agents.detecting_window import create_window
-from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.detect.detection import anomalies, incident_subject
+from engine.agents.planning.detecting_window import create_window
 from engine.core.types import Anomaly, ServiceName
-from engine.diagnosis.service_ranking import rank
-from engine.telemetry.buffer import TelemetryBuffer, buffer_time_range
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.recorder import export_recording
-from engine.telemetry.recording import known_at_s
-from engine.telemetry.samples import Observation
+from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.telemetry.buffer import TelemetryBuffer, buffer_time_range
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.ingest import Ingest, Sinks
+from engine.observe.telemetry.recorder import export_recording
+from engine.observe.telemetry.recording import known_at_s
+from engine.observe.telemetry.samples import Observation
 from tests.little_system import CALLS, SERVICES, Record
 
 BEGIN_S = 1_800_000_000.0

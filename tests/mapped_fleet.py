@@ -1,10 +1,8 @@
 """A machine with sites, and the UI state that the engine builds from its reports."""
 
-from engine.checks.model import CheckReport
-from engine.incidents.views.system_map import MapView
-from engine.stream.state import Health, NodeRole, NodeRow, ScreenState, ServiceRow, SwarmRow
-from engine.topology.health import Availability, ExternalHealth, SiteHealth
-from engine.topology.model import (
+from engine.observe.checks.model import CheckReport
+from engine.observe.topology.health import Availability, ExternalHealth, SiteHealth
+from engine.observe.topology.model import (
     Connection,
     ExternalDependency,
     Omission,
@@ -14,7 +12,9 @@ from engine.topology.model import (
     Site,
     SystemMap,
 )
-from engine.topology.proxy.model import RouteKind
+from engine.observe.topology.proxy.model import RouteKind
+from engine.reports.incidents.views.system_map import MapView
+from engine.stream.state import Health, NodeRole, NodeRow, ScreenState, ServiceRow, SwarmRow
 from tests.unit.agents.checked_site import FLEET
 
 NOW_MS = 1_800_000_000_000

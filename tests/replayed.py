@@ -4,7 +4,7 @@ import json
 
 import msgspec
 
-from engine.host.recording import HostRecording, RecordingHost, ReplayingHost, observing
+from engine.observe.host.recording import HostRecording, RecordingHost, ReplayingHost, observing
 
 
 def record(observe):

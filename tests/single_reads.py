@@ -6,12 +6,12 @@ from pathlib import Path
 import aiohttp
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ReportedFleetStatus
 from engine.core.paths import socket_name
-from engine.telemetry.adapters.health_checks import HealthChecker
-from engine.telemetry.adapters.health_probe import run_health_check
-from engine.telemetry.adapters.local_status import MAX_STATUS_BYTES, TIMEOUT_S
-from engine.telemetry.probe_schedule import RequestOutcome
+from engine.observe.fleet.manifest import FleetStatus, ReportedFleetStatus
+from engine.observe.telemetry.adapters.health_checks import HealthChecker
+from engine.observe.telemetry.adapters.health_probe import run_health_check
+from engine.observe.telemetry.adapters.local_status import MAX_STATUS_BYTES, TIMEOUT_S
+from engine.observe.telemetry.probe_schedule import RequestOutcome
 
 
 async def check_once(checker: HealthChecker, session: aiohttp.ClientSession) -> None:

@@ -9,7 +9,7 @@ import random
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from engine.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.cadence import UNDECLARED
 
 Cases = Iterator[tuple[str, Callable[[], float]]]
 SEEDS = 24
@@ -19,9 +19,9 @@ TROUBLES = {"way": "store", "hot": "pay", "slow": "pay", "failing": "pay", "mute
 
 def log_lines() -> Cases:
     """Return log lines of many programs, scored on their severity and on their cause, if any."""
-    from engine.telemetry.adapters.log_lines import LogFormat, read
-    from engine.telemetry.known_causes import cause_in, dependency_in
-    from engine.telemetry.logs import TemplateCounter
+    from engine.observe.telemetry.adapters.log_lines import LogFormat, read
+    from engine.observe.telemetry.known_causes import cause_in, dependency_in
+    from engine.observe.telemetry.logs import TemplateCounter
     from tests.unit.telemetry.adapters.test_everyday_lines import LINES
     from tests.unit.telemetry.test_known_causes import BLAMED, QUIET, TELLING
 
@@ -88,7 +88,7 @@ def healthy_clusters() -> Cases:
 
 def rare_clusters() -> Cases:
     """Return synthetic clusters for rules no other case covers, scored on first finding and start."""
-    from engine.consensus.cluster.findings import OrchestratorFindingKind
+    from engine.observe.fleet.findings import OrchestratorFindingKind
     from tests.reported_clusters.objects import LATER, container, pod, said, waits, workload
     from tests.unit.remediation.kubernetes import test_findings as judged
 
@@ -148,9 +148,9 @@ def little_system() -> Cases:
 
 def one_source() -> Cases:
     """Return the simulated system with only traces, metrics or logs, scored on the top suspect."""
-    from engine.analysis.diagnosis.finding import find_root_cause
-    from engine.telemetry.history import History
-    from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+    from engine.agents.analysis.diagnosis.finding import find_root_cause
+    from engine.observe.telemetry.history import History
+    from engine.observe.telemetry.records import LogRecord, MetricPoint, TraceSpan
     from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, ServiceFailure, records
     from tests.unit.analysis.detection.test_kinds_of_fault import crying, killed, noticed
 
@@ -196,7 +196,7 @@ def counted_alarms() -> Cases:
     """Return metric cases that need one prompt alarm per fault, and two for two distant faults."""
     from msgspec.structs import replace
 
-    from engine.telemetry.records import MetricPoint
+    from engine.observe.telemetry.records import MetricPoint
     from tests.little_system import ONSET_S, Record, ServiceFailure, records
     from tests.unit.analysis.detection.test_kinds_of_fault import noticed
 
@@ -229,10 +229,14 @@ def shop_faults(*, counts_calls: bool = True) -> Cases:
 
     Most fleets have no call metrics (``counts_calls``) and rely on the orchestrator, health checks and logs.
     """
+    from engine.agents.diagnosis.service_ranking import rank
     from engine.core.types import FaultKind
-    from engine.diagnosis.service_ranking import rank
-    from engine.telemetry.samples import LinkObservation, Observation, ServiceMetricsObservation
-    from engine.telemetry.sliding_window import SlidingWindow
+    from engine.observe.telemetry.samples import (
+        LinkObservation,
+        Observation,
+        ServiceMetricsObservation,
+    )
+    from engine.observe.telemetry.sliding_window import SlidingWindow
     from lab.bench.simulated_shop import SHOP, SimulatedShop
     from lab.bench.wrong_plans import KINDS, inject_random_fault
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import platformdirs
 
 from chaos.drill.observation import LedgerTail
-from engine.cli.verify import VerificationFailed, verify
+from engine.cli.admin.verify import VerificationFailed, verify
 from engine.consensus.ledger.archives import copy_archives
 from engine.consensus.ledger.byzantine_evidence import evidence_of
 from engine.consensus.ledger.reading import write_proof

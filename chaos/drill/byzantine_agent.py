@@ -19,8 +19,8 @@ import msgspec
 import structlog
 
 from engine.cli import CommandError
-from engine.cli.agent import agent_id
-from engine.cli.component import run_component
+from engine.cli.common.component import run_component
+from engine.cli.serve.agent import agent_id
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, FrameRejected

@@ -16,12 +16,12 @@ from msgspec.structs import replace
 from chaos.drill.active_marker import is_drill_active, read_narration
 from chaos.drill.experiments import list_experiments
 from chaos.drill.finished_drills import read_finished_drills
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import CODE_ROOT, python
 from engine.core.process.parent_watch import die_with_parent_hook
+from engine.observe.fleet.manifest import read_manifest
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.state import DrillRow, DrillTimes
 

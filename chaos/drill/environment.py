@@ -23,7 +23,6 @@ import structlog
 from chaos.fleet.small_disk import unmount_below
 from engine.config.loader import demo_settings_file
 from engine.consensus.cluster.bootstrap import publish_key
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.genesis import PROBE
 from engine.consensus.cluster.policy import Rules, write_rules
 from engine.core.clock import SystemClock
@@ -34,7 +33,8 @@ from engine.core.process.logging_setup import logging_to
 from engine.core.process.supervisor import Child, Supervisor, end
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AgentId, AuthorId
-from engine.notify.secrets import without_secrets
+from engine.observe.fleet.manifest import read_manifest
+from engine.outputs.notify.secrets import without_secrets
 from engine.stream import local_instances
 
 PROJECT = Path(__file__).resolve().parents[2]

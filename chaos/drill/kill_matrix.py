@@ -48,9 +48,9 @@ from chaos.fleet.order_integrity import OrderIntegrity
 from chaos.fleet.supervisor_socket import starts_log
 from chaos.fleet.wiring import read_wiring, wiring_path
 from engine.consensus.cluster.bootstrap import agent_roster
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.policy import DRILL_RULES, Limits, Rules
 from engine.core.process.supervisor import read_states
+from engine.observe.fleet.manifest import read_manifest
 
 PHASE_TIMEOUT_S = 45.0
 """Maximum wait for the incident to reach a phase."""

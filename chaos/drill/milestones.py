@@ -18,8 +18,8 @@ from engine.core.types import (
     RevertChange,
     StepExecuted,
 )
-from engine.incidents.views.operation_text import anomaly_in_words, hypothesis_in_words
-from engine.summary.phrases import FAULT_PHRASES, describe_action, in_tense, join_with_and
+from engine.outputs.summary.phrases import FAULT_PHRASES, describe_action, in_tense, join_with_and
+from engine.reports.incidents.views.operation_text import anomaly_in_words, hypothesis_in_words
 
 MAX_MILESTONES = 12
 """Lines for one drill. With this limit, a tour fits into 80 lines even if its incidents go badly."""

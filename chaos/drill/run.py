@@ -44,7 +44,7 @@ from chaos.fleet.fault_requests import (
 from chaos.fleet.order_integrity import OrderIntegrity
 from chaos.fleet.slo_evaluation import SloProbeSecond
 from engine.cli import CommandError
-from engine.cli.replace import AgentReplacementRequest
+from engine.cli.common.replace_agent import AgentReplacementRequest
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.signing import KeyFileError

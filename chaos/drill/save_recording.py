@@ -6,10 +6,10 @@ import msgspec
 
 from chaos.drill.experiments import ExperimentPlan
 from chaos.faults.fault import DeployRelease, LeakFiles
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.paths import DataPaths
-from engine.telemetry.buffer import buffer_time_range
-from engine.telemetry.recorder import export_recording
+from engine.observe.fleet.manifest import read_manifest
+from engine.observe.telemetry.buffer import buffer_time_range
+from engine.observe.telemetry.recorder import export_recording
 
 TRUTH_DIR = "truth"
 

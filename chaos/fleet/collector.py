@@ -8,26 +8,26 @@ from pathlib import Path
 
 import aiohttp
 
-from engine.consensus.cluster.fleet_manifest import Endpoints, Manifest
 from engine.core.clock import Clock
 from engine.core.process.cpu_wait import SCHEDSTAT_PATH as SCHEDSTAT_PATH
 from engine.core.process.cpu_wait import waited_ms as waited_ms
 from engine.core.types import ServiceName
-from engine.telemetry.adapters.health_checks import CPU_STARVED_SHARE as CPU_STARVED_SHARE
-from engine.telemetry.logs import LineSink, Tail, TemplateCounter
-from engine.telemetry.samples import (
+from engine.observe.fleet.manifest import Endpoints, Manifest
+from engine.observe.telemetry.adapters.health_checks import CPU_STARVED_SHARE as CPU_STARVED_SHARE
+from engine.observe.telemetry.logs import LineSink, Tail, TemplateCounter
+from engine.observe.telemetry.samples import (
     HealthCheckResult,
     HealthObservation,
     MissedScrape,
     Observation,
     StatusObservation,
 )
-from engine.telemetry.scrapes import status_in
-from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.shop_counters import METRICS_EVERY as METRICS_EVERY
-from engine.telemetry.shop_counters import TIMEOUT_SHARE as TIMEOUT_SHARE
-from engine.telemetry.shop_counters import CounterScraper, fetch_body
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.scrapes import status_in
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.shop_counters import METRICS_EVERY as METRICS_EVERY
+from engine.observe.telemetry.shop_counters import TIMEOUT_SHARE as TIMEOUT_SHARE
+from engine.observe.telemetry.shop_counters import CounterScraper, fetch_body
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 
 class Collector(CounterScraper):

@@ -21,7 +21,7 @@ from chaos.fleet.service_manager import ShopServiceManager, ShopServiceSlot
 from chaos.fleet.small_disk import SmallDisk
 from chaos.fleet.traffic import ShopTrafficController
 from chaos.fleet.wiring import LOOPBACK, link_name, proxy_name
-from engine.host.procfs import read_process_state
+from engine.observe.host.procfs import read_process_state
 
 THROTTLE_PERIOD_S = 0.8
 """A throttled service runs once in each period.

@@ -12,8 +12,8 @@ import msgspec
 from chaos.faults.fault import Fault, FaultEffect
 from chaos.fleet.order_integrity import OrderIntegrity
 from chaos.fleet.repair_client import MAX_LINE_BYTES, exchange_line
-from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.core.paths import DataPaths
+from engine.observe.fleet.manifest import FleetStatus
 
 REPLY_TIMEOUT_S = 40.0
 """Timeout for a reply. Injecting a release takes at most about 20 s."""

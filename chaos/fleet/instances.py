@@ -17,9 +17,9 @@ from chaos.fleet.exposition import sample_value
 from chaos.fleet.instance_ports import instances_path
 from chaos.fleet.process import ForkedShopProcess
 from chaos.fleet.wiring import Wiring
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.io.files import replace_file
 from engine.core.types import RuntimeParameterKind
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
 
 IN, OUT = "in", "out"
 EVERY_S = 1.0

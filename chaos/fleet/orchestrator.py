@@ -27,19 +27,19 @@ from chaos.fleet.small_disk import unmount_below
 from chaos.fleet.supervisor_socket import ShopSupervisor
 from chaos.fleet.traffic import ShopTrafficController, load_log_paths
 from chaos.fleet.wiring import LOOPBACK, ReservedPorts, Wiring, build_wiring, wiring_path
-from engine.checks.datastores.read.credentials import save_account
 from engine.config.loader import demo_settings_file
-from engine.consensus.cluster.fleet_manifest import (
-    Endpoints,
-    Manifest,
-    ServiceEndpoints,
-    read_manifest,
-)
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import ForkServer
+from engine.observe.checks.datastores.read.credentials import save_account
+from engine.observe.fleet.manifest import (
+    Endpoints,
+    Manifest,
+    ServiceEndpoints,
+    read_manifest,
+)
 
 if TYPE_CHECKING:
     from aiohttp import web

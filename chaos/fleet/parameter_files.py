@@ -19,9 +19,9 @@ from chaos.fleet.settings_manager import SHED_TO
 from chaos.fleet.store_admin import MAX_CACHE_MB
 from chaos.fleet.stores import CACHE_MB
 from chaos.fleet.wiring import MAX_INSTANCES
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import RuntimeParameterKind, SetParameter
-from engine.platforms.custom_parameters import MAX_CUSTOM_PARAMETERS
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.platforms.custom_parameters import MAX_CUSTOM_PARAMETERS
 
 POLL_S = 0.2
 MAX_REQUEST_BYTES = 64

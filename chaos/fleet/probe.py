@@ -24,8 +24,8 @@ from chaos.fleet.slo_evaluation import (
     evaluate_second,
 )
 from chaos.fleet.wiring import read_wiring, wiring_path
-from engine.consensus.cluster.fleet_manifest import Objective, read_manifest
 from engine.core.paths import DataPaths
+from engine.observe.fleet.manifest import Objective, read_manifest
 
 GRACE_NS = 50_000_000
 """Extra wait after the latency deadline of a second's last request, before the second is evaluated."""

@@ -11,7 +11,6 @@ from pathlib import Path
 import msgspec
 
 from chaos.fleet.outputs import open_output
-from engine.consensus.cluster.fleet_manifest import ResourceUsage
 from engine.core.process.fork_server import (
     PASSED_FD,
     ForkedProcess,
@@ -20,6 +19,7 @@ from engine.core.process.fork_server import (
 )
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.types import InstanceId, SignalKind
+from engine.observe.fleet.manifest import ResourceUsage
 
 UNPRIVILEGED_USER = "nobody"
 """PostgreSQL refuses to run as root."""

@@ -12,10 +12,10 @@ from chaos.fleet.rulebook_responder import RulebookResponder
 from chaos.fleet.runbook import RunbookResponder
 from chaos.fleet.service_manager import ShopServiceManager
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.types import Repair
+from engine.observe.fleet.manifest import Manifest
 
 MAX_RECORDED_ACTIONS = 256
 """Enough actions for a whole drill, and few enough to keep replies short after a day of running."""

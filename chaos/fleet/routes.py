@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from chaos.fleet.settings_manager import ShopSettingsManager
-from engine.consensus.cluster.fleet_manifest import CallSpec
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import RuntimeParameterKind
+from engine.observe.fleet.manifest import CallSpec
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
 
 PRIMARY_ROUTE, STANDBY_ROUTE = "first", "standby"
 

@@ -7,9 +7,10 @@ see whether that helped.
 
 from collections.abc import Iterator, Sequence
 
-from engine.agents.fixes.processes import SHED_S
+from engine.agents.planning.fixes.processes import SHED_S
+from engine.agents.symptoms.logged_causes import find_cause_line
+from engine.agents.symptoms.routes import degraded_callers
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
 from engine.core.types import (
     EndSession,
     FlushCache,
@@ -20,10 +21,9 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
-from engine.symptoms.logged_causes import find_cause_line
-from engine.symptoms.routes import degraded_callers
-from engine.telemetry.samples import HealthCheckResult
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import Manifest, ServiceStatus
+from engine.observe.telemetry.samples import HealthCheckResult
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 FAILURE_THRESHOLD = 3
 """Consecutive failed health checks before a restart, like Kubernetes' ``failureThreshold``."""

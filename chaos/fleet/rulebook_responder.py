@@ -9,11 +9,11 @@ from collections.abc import Callable
 from chaos.fleet.executor import ShopActionExecutor
 from chaos.fleet.rulebook import Rulebook
 from chaos.fleet.service_manager import ShopServiceManager
-from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.types import OutcomeKind, Repair
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import Manifest, read_endpoints
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 EVERY_S = 1.0
 

@@ -11,10 +11,10 @@ from collections.abc import Callable, Sequence
 
 from chaos.fleet.service_manager import ShopServiceManager
 from chaos.fleet.slo_evaluation import SloProbeSecond, read_probe_log
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest, ServiceStatus
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.types import RestartService, RollBack, ServiceName
+from engine.observe.fleet.manifest import FleetStatus, Manifest, ServiceStatus
 
 EVERY_S = 1.0
 WINDOW_SECONDS = 10

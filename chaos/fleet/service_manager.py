@@ -30,18 +30,18 @@ from chaos.fleet.store_admin import ShopStoreAdmin
 from chaos.fleet.stores import ShopPostgres, ShopRedis
 from chaos.fleet.traffic import ShopTrafficController
 from chaos.fleet.wiring import Wiring
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.clock import Clock
+from engine.core.paths import DataPaths
+from engine.core.process.fork_server import ForkServer
+from engine.core.types import InstanceId, ServiceName
+from engine.observe.fleet.manifest import (
     FleetStatus,
     ReleaseChange,
     ResourceUsage,
     ServiceSpec,
     ServiceStatus,
 )
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
-from engine.core.clock import Clock
-from engine.core.paths import DataPaths
-from engine.core.process.fork_server import ForkServer
-from engine.core.types import InstanceId, ServiceName
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
 
 if TYPE_CHECKING:
     from collections.abc import Callable

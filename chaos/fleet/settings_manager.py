@@ -20,9 +20,9 @@ from chaos.fleet.runtime_settings import (
     runtime_settings_path,
     write_runtime_settings,
 )
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.clock import Clock
 from engine.core.types import RuntimeParameterKind
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
 
 MAX_CONFIGURATION_HISTORY = 8
 SHED_TO = "150"

@@ -5,11 +5,11 @@ from chaos.fleet.release_directories import release_link
 from chaos.fleet.supervisor_socket import supervisor_socket
 from engine.config.loader import demo_settings_file
 from engine.config.services import toml
-from engine.consensus.cluster.fleet_manifest import Endpoints, read_manifest
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.paths import DataPaths
 from engine.integrations.supervisord import find
+from engine.observe.fleet.manifest import Endpoints, read_manifest
 
 CONFINED = """\
 # The demo reads nothing on this machine but the shop.

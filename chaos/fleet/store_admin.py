@@ -9,12 +9,12 @@ from datetime import datetime
 from typing import Any
 
 from chaos.fleet.stores import CACHE_MB, ShopPostgres, ShopRedis
-from engine.consensus.cluster.runtime_parameters import (
+from engine.core.types import RuntimeParameterKind
+from engine.observe.fleet.runtime_parameters import (
     MAX_BLOCKERS,
     BlockingSession,
     RuntimeParameter,
 )
-from engine.core.types import RuntimeParameterKind
 
 EVERY_S = 1.0
 QUERY_TIMEOUT_S = 2.0

@@ -17,16 +17,16 @@ from chaos.fleet.process import UNPRIVILEGED_USER, LaunchSpec, start_program
 from chaos.fleet.shop.order import ITEM_COUNT
 from chaos.fleet.shop.tables import EXTERNAL_ROLE, INITIAL_STOCK, INSERT_ITEMS, ROLES, SCHEMA
 from chaos.fleet.wiring import DATABASE, LOOPBACK, Wiring
-from engine.checks.datastores.accounts import (
+from engine.core.codec import Malformed
+from engine.core.process.server_binaries import postgres_bin_directory, redis_server
+from engine.observe.checks.datastores.accounts import (
     ACCOUNT_NAME,
     creation_statements,
     encode_password,
     signal_statement,
 )
-from engine.checks.datastores.read.credentials import StoredAccount
-from engine.checks.datastores.settings import StoreType
-from engine.core.codec import Malformed
-from engine.core.process.server_binaries import postgres_bin_directory, redis_server
+from engine.observe.checks.datastores.read.credentials import StoredAccount
+from engine.observe.checks.datastores.settings import StoreType
 
 MAX_CONNECTIONS = 32
 UNRESERVED_CONNECTIONS = MAX_CONNECTIONS - 3

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
 from engine.core.codec import Malformed
+from engine.observe.fleet.manifest import CallSpec, Manifest
 
 LOOPBACK = "127.0.0.1"
 DATABASE = "shop"

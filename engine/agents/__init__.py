@@ -1,1 +1,1 @@
-"""The agents' decision logic, which does no I/O, and the process that runs one agent."""
+"""What an agent concludes from its telemetry, and what it reports, proposes and votes."""

@@ -49,7 +49,7 @@ def main(request: str) -> None:
 
 
 def _read_incidents(path: Path, emit: Emit) -> None:
-    from engine.incidents.postmortem.history import IncidentHistory, ledger_at
+    from engine.reports.incidents.postmortem.history import IncidentHistory, ledger_at
 
     with closing(IncidentHistory(ledger_at(path))) as history:
         for incident in history.all():
@@ -57,11 +57,11 @@ def _read_incidents(path: Path, emit: Emit) -> None:
 
 
 def _verify_ledger(path: Path, trust: Path | None, *, unsealed: bool) -> dict[str, object]:
-    from engine.cli.verify import VerificationFailed, verify
+    from engine.cli.admin.verify import VerificationFailed, verify
     from engine.consensus.ledger.export import LedgerStream
     from engine.consensus.ledger.reading import open_any
-    from engine.incidents.postmortem.escaping import plain
-    from engine.incidents.postmortem.history import ledger_at
+    from engine.reports.incidents.postmortem.escaping import plain
+    from engine.reports.incidents.postmortem.history import ledger_at
 
     ledger = ledger_at(path)
     try:

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import run_remotely
-from engine.cli.incident import (
+from engine.cli.common.engine_selection import run_remotely
+from engine.cli.incident.history import (
     LEAST_WIDTH,
     WIDEST,
     add_ledger_arguments,
@@ -26,10 +26,10 @@ from engine.stream.local_instances import live_instances
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from engine.assistant.ask.answer import CitedAnswer
-    from engine.assistant.ask.builtin_answer import AnswerFacts
-    from engine.assistant.ask.lookup import EvidenceLookup
     from engine.llm.request import LlmAnswer, LlmRequest
+    from engine.reports.assistant.ask.answer import CitedAnswer
+    from engine.reports.assistant.ask.builtin_answer import AnswerFacts
+    from engine.reports.assistant.ask.lookup import EvidenceLookup
 
     More = Callable[[LlmRequest], LlmRequest]
 
@@ -90,9 +90,9 @@ def run(args: argparse.Namespace) -> int:
     """
     if (code := run_remotely(args)) is not None:
         return code
-    from engine.assistant.ask.evidence_ids import parse_evidence_id
-    from engine.assistant.ask.lookup import EvidenceLookup
-    from engine.incidents.postmortem.history import ledger_at
+    from engine.reports.assistant.ask.evidence_ids import parse_evidence_id
+    from engine.reports.assistant.ask.lookup import EvidenceLookup
+    from engine.reports.incidents.postmortem.history import ledger_at
 
     if args.json and args.postmortem:
         raise CommandError(
@@ -138,17 +138,17 @@ def _answer(
     folder: Path | None,
 ) -> None:
     """Print the rule-based answer to the user's question, then replace it with the LLM's, if any."""
-    from engine.assistant.ask.briefing import build_llm_request
-    from engine.assistant.ask.builtin_answer import build_answer
-    from engine.assistant.ask.evidence_ids import parse_evidence_id
-    from engine.assistant.ask.external_context import add_external_context
-    from engine.assistant.ask.flow import llm_worker_socket
-    from engine.assistant.ask.pasted_input import explain_diff
-    from engine.assistant.ask.rewriting import first_line, template_with_llm_story
-    from engine.incidents.postmortem.history import zone_at
-    from engine.incidents.postmortem.log_examples import with_log_examples
-    from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
     from engine.llm.request import LlmFailure, LlmTask
+    from engine.reports.assistant.ask.briefing import build_llm_request
+    from engine.reports.assistant.ask.builtin_answer import build_answer
+    from engine.reports.assistant.ask.evidence_ids import parse_evidence_id
+    from engine.reports.assistant.ask.external_context import add_external_context
+    from engine.reports.assistant.ask.flow import llm_worker_socket
+    from engine.reports.assistant.ask.pasted_input import explain_diff
+    from engine.reports.assistant.ask.rewriting import first_line, template_with_llm_story
+    from engine.reports.incidents.postmortem.history import zone_at
+    from engine.reports.incidents.postmortem.log_examples import with_log_examples
+    from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
 
     services = tuple(it.name for it in library.fleet.service)
     more = partial(add_external_context, library.ledger, known, _progress)
@@ -178,7 +178,7 @@ def _answer(
     def by_model() -> CitedAnswer | None:
         is_question = task is LlmTask.ANSWER and parse_evidence_id(" ".join(args.question)) is None
         if is_question and folder is not None and scribe is not None:
-            from engine.assistant.investigations.questions import investigate_question
+            from engine.reports.assistant.investigations.questions import investigate_question
 
             found = investigate_question(
                 folder, scribe, known, ours, _progress, fallback_only=args.strong
@@ -196,10 +196,10 @@ def _answer(
 
 def _explain_line(args: argparse.Namespace) -> None:
     """Print an explanation of the log line given with ``--line``. This needs no ledger."""
-    from engine.assistant.ask.flow import llm_worker_socket
-    from engine.assistant.ask.pasted_input import explain_log_line
     from engine.llm.request import LlmRequest, LlmTask
-    from engine.telemetry.templates import mask_variables
+    from engine.observe.telemetry.templates import mask_variables
+    from engine.reports.assistant.ask.flow import llm_worker_socket
+    from engine.reports.assistant.ask.pasted_input import explain_log_line
 
     live = live_instances()
     folder = args.run_dir or (live[0].paths.private if live else None)
@@ -214,7 +214,7 @@ def _reworded(
     ours: CitedAnswer, order: LlmRequest, worker_socket: Path | None, more: More
 ) -> CitedAnswer | None:
     """Return the rule-based answer with the LLM's description of the evidence, or None on failure."""
-    from engine.assistant.ask.rewriting import merge_llm_text
+    from engine.reports.assistant.ask.rewriting import merge_llm_text
 
     written = _ask_llm(order, worker_socket, more)
     return None if written is None else merge_llm_text(ours, written)
@@ -250,8 +250,8 @@ def _ask_llm(order: LlmRequest, scribe: Path | None, more: More) -> LlmAnswer | 
     callback that adds context to the request is slow, so it is called only after the rule-based
     answer has been printed.
     """
-    from engine.assistant.ask.flow import request_llm_answer
     from engine.llm.request import LlmAnswer
+    from engine.reports.assistant.ask.flow import request_llm_answer
 
     if scribe is None:
         return None
@@ -268,8 +268,8 @@ def _report_failure(why: str) -> None:
 
 
 def _show_evidence(lines: Iterable[str], *, as_json: bool) -> None:
-    from engine.assistant.ask.answer import CitedAnswer, Part, Statement
-    from engine.incidents.postmortem.escaping import plain
+    from engine.reports.assistant.ask.answer import CitedAnswer, Part, Statement
+    from engine.reports.incidents.postmortem.escaping import plain
 
     if not as_json:
         print("\n".join(map(plain, lines)))
@@ -287,7 +287,7 @@ def _write_json(answer: CitedAnswer) -> None:
 
 def _show(answer: CitedAnswer) -> int:
     """Print ``answer`` and return the number of lines printed."""
-    from engine.assistant.ask.answer import format_answer
+    from engine.reports.assistant.ask.answer import format_answer
 
     width = terminal_width(PIPED_WIDTH)
     text = format_answer(answer, min(max(width, LEAST_WIDTH), WIDEST))

@@ -20,7 +20,7 @@ COMMANDS = (
     Command(
         "demo",
         "start a sample shop, the agents that monitor it, and the console",
-        "chaos.cli.up",
+        "chaos.cli.demo",
         (
             "demo --tour",
             "demo --no-drill",
@@ -33,7 +33,7 @@ COMMANDS = (
     Command(
         "inspect",
         "check this machine or an AWS account once, and list what is wrong or at risk",
-        "engine.cli.inspect",
+        "engine.cli.inspect.command",
         (
             "inspect",
             "inspect shop.example.com",
@@ -47,7 +47,7 @@ COMMANDS = (
     Command(
         "connect",
         "discover the services on this machine or on AWS, write a settings file and start monitoring",
-        "engine.cli.connect",
+        "engine.cli.connect.command",
         (
             "connect",
             "connect --yes --no-start",
@@ -61,7 +61,7 @@ COMMANDS = (
     Command(
         "backtest",
         "replay your Prometheus history and report the incidents and fixes that would have been found",
-        "engine.cli.backtest",
+        "engine.cli.backtest.command",
         (
             "backtest --prometheus http://localhost:9090",
             "backtest --prometheus http://localhost:9090 --since 7d --out report.md --out report.json",
@@ -102,31 +102,31 @@ COMMANDS = (
     Command(
         "doctor",
         "check this machine and your setup, and show how to fix each problem",
-        "engine.cli.doctor",
+        "engine.cli.doctor.command",
         ("doctor", "doctor --config prod.toml", "doctor --data-dir DIR"),
     ),
     Command(
         "incident list",
         "list open and past incidents, newest first",
-        "engine.cli.incident",
+        "engine.cli.incident.history",
         ("incident list", "incident list --service payments --kind crash --since 90d timeout"),
     ),
     Command(
         "incident show",
         "show the summary and timeline of one incident",
-        "engine.cli.incident",
+        "engine.cli.incident.history",
         ("incident show", "incident show 7"),
     ),
     Command(
         "incident explain",
         "show the candidates for an incident's cause, what was ruled out, the waits and each vote",
-        "engine.cli.incident_explain",
+        "engine.cli.incident.explain",
         ("incident explain", "incident explain 7 --json"),
     ),
     Command(
         "incident investigate",
         "let a language model look for the cause of an incident with tools that only read",
-        "engine.cli.investigate",
+        "engine.cli.incident.investigate",
         (
             "incident investigate",
             "incident investigate 7 --fallback-model",
@@ -136,7 +136,7 @@ COMMANDS = (
     Command(
         "incident declare",
         "open an incident that the agents have not detected",
-        "engine.cli.incident_control",
+        "engine.cli.incident.control",
         (
             "incident declare 'Checkout shows wrong totals'",
             "incident declare 'Emails are late' --service worker --severity 3",
@@ -146,21 +146,21 @@ COMMANDS = (
     Command(
         "incident severity",
         "set the severity of an open incident",
-        "engine.cli.incident_control",
+        "engine.cli.incident.control",
         ("incident severity 7 1",),
         "add_severity_arguments",
     ),
     Command(
         "incident note",
         "send a note to the responders of an open incident",
-        "engine.cli.incident_control",
+        "engine.cli.incident.control",
         ("incident note 7 'I am restoring the backup'",),
         "add_note_arguments",
     ),
     Command(
         "incident act",
         "run a permitted action on a service, such as a restart, after the agents check it",
-        "engine.cli.incident_action",
+        "engine.cli.incident.action",
         (
             "incident act payments",
             "incident act payments restart    # 0 done and healthy, 4 otherwise, 1 error",
@@ -169,21 +169,21 @@ COMMANDS = (
     Command(
         "incident resolve",
         "close an open incident as resolved",
-        "engine.cli.incident_control",
+        "engine.cli.incident.control",
         ("incident resolve 7 --note 'Restored the backup'",),
         "add_resolve_arguments",
     ),
     Command(
         "incident false-alarm",
         "close an open incident as a false alarm",
-        "engine.cli.incident_control",
+        "engine.cli.incident.control",
         ("incident false-alarm 7",),
         "add_false_alarm_arguments",
     ),
     Command(
         "incident export",
         "write the postmortem of one incident",
-        "engine.cli.incident",
+        "engine.cli.incident.history",
         (
             "incident export 7 --format html --out postmortem.html",
             "incident export 7 --template ours.md --certificates proofs",
@@ -192,13 +192,13 @@ COMMANDS = (
     Command(
         "incident export-recording",
         "write a redacted recording of an incident, from which its diagnosis can be replayed",
-        "engine.cli.incident_recording",
+        "engine.cli.incident.recording",
         ("incident export-recording", "incident export-recording 7 --out wrong-cause.json.xz"),
     ),
     Command(
         "incident report",
         "compare the fixes that Incident Commander ran or proposed with what people did",
-        "engine.cli.report",
+        "engine.cli.incident.report",
         (
             "incident report",
             "incident report --week",
@@ -208,7 +208,7 @@ COMMANDS = (
     Command(
         "incident runbook",
         "search your runbooks and the fixes of similar past incidents",
-        "engine.cli.runbook",
+        "engine.cli.incident.runbook",
         (
             "incident runbook",
             'incident runbook "checkout slow"',
@@ -219,7 +219,7 @@ COMMANDS = (
     Command(
         "change list",
         "list the changes of your services with their verdicts, newest first",
-        "engine.cli.change",
+        "engine.cli.change.history",
         (
             "change list",
             "change list --service shop --since 36h",
@@ -230,14 +230,14 @@ COMMANDS = (
     Command(
         "change show",
         "show the diff and the verdict of one change, and how to undo it",
-        "engine.cli.change",
+        "engine.cli.change.history",
         ("change show 3fa1b2c4",),
         "add_show_arguments",
     ),
     Command(
         "change verify",
         "wait for the verdict on a deployment, and return it as the exit code",
-        "engine.cli.change_verify",
+        "engine.cli.change.verify",
         (
             "change verify shop    # 0 healthy, 3 unhealthy, 4 inconclusive, 5 no change, 1 error",
             "change verify shop --rollback",
@@ -247,39 +247,39 @@ COMMANDS = (
     Command(
         "change undo",
         "have a change undone, under the usual policy and quorum",
-        "engine.cli.change_undo",
+        "engine.cli.change.undo",
         ("change undo 3fa1b2c4    # 0 undone, 4 not undone, 1 error",),
     ),
     Command(
         "change record",
         "record a change that cannot be observed, such as a feature flag",
-        "engine.cli.change_record",
+        "engine.cli.change.record",
         ("change record shop new-checkout --description 'on for half of the users'",),
     ),
     Command(
         "maintenance start",
         "stop fixes and pages for some services for a limited time; monitoring continues",
-        "engine.cli.pause",
+        "engine.cli.maintenance.start",
         ("maintenance start payments", "maintenance start payments --for 1h --reason 'new disks'"),
         "add_start_arguments",
     ),
     Command(
         "maintenance end",
         "end maintenance windows early",
-        "engine.cli.resume",
+        "engine.cli.maintenance.end",
         ("maintenance end payments", "maintenance end"),
     ),
     Command(
         "maintenance list",
         "list the active maintenance windows",
-        "engine.cli.pause",
+        "engine.cli.maintenance.start",
         ("maintenance list",),
         "add_list_arguments",
     ),
     Command(
         "status",
         "show the health of every site, service and external dependency, and the open incidents",
-        "engine.cli.status",
+        "engine.cli.status.command",
         (
             "status",
             "status --connect shop",
@@ -309,67 +309,67 @@ COMMANDS = (
     Command(
         "freeze",
         "stop all automatic fixes immediately; this works even if the agents are down",
-        "engine.cli.freeze",
+        "engine.cli.freeze.command",
         ("freeze",),
     ),
     Command(
         "unfreeze",
         "allow automatic fixes again after the freeze command",
-        "engine.cli.freeze",
+        "engine.cli.freeze.command",
         ("unfreeze",),
     ),
     Command(
         "fleet show",
         "list the monitored services",
-        "engine.cli.fleet",
+        "engine.cli.fleet.command",
         ("fleet show",),
         "add_show_arguments",
     ),
     Command(
         "fleet set",
         "apply the list of services in a settings file to the running instance",
-        "engine.cli.fleet",
+        "engine.cli.fleet.command",
         ("fleet set prod.toml",),
         "add_set_arguments",
     ),
     Command(
         "fleet alias",
         "add another name that a service has in traces and metrics",
-        "engine.cli.fleet",
+        "engine.cli.fleet.command",
         ("fleet alias orders bookings-api",),
         "add_alias_arguments",
     ),
     Command(
         "fleet ignore",
         "ignore a service name in the telemetry, so that it is no longer reported as unknown",
-        "engine.cli.fleet",
+        "engine.cli.fleet.command",
         ("fleet ignore kube-proxy",),
         "add_ignore_arguments",
     ),
     Command(
         "fleet call",
         "declare that one service calls another, which helps to find the root cause of a failure",
-        "engine.cli.fleet",
+        "engine.cli.fleet.command",
         ("fleet call front reports",),
         "add_call_arguments",
     ),
     Command(
         "fleet diff",
         "show how the instances of a service differ in release, variables, files and packages",
-        "engine.cli.fleet_diff",
+        "engine.cli.fleet.diff",
         ("fleet diff shop", "fleet diff shop@app1 --json"),
     ),
     Command(
         "policy show",
         "show the active policy: which fixes run automatically and which require approval",
-        "engine.cli.policy",
+        "engine.cli.policy.command",
         ("policy show",),
         "add_show_arguments",
     ),
     Command(
         "policy set",
         "apply a new policy (which fixes may run without approval) from a file",
-        "engine.cli.policy",
+        "engine.cli.policy.command",
         ("policy set careful.toml", "policy set careful.toml --timeout 30"),
         "add_set_arguments",
     ),
@@ -377,7 +377,7 @@ COMMANDS = (
         "policy trust",
         "show or set whether a service's fixes are only reported (observe), need "
         "approval (ask) or run automatically (auto)",
-        "engine.cli.trust",
+        "engine.cli.policy.trust",
         (
             "policy trust",
             "policy trust payments ask",
@@ -417,59 +417,59 @@ COMMANDS = (
     Command(
         "node add",
         "add another machine to monitor (a node): print a one-time command to run on it",
-        "engine.cli.node",
+        "engine.cli.node.command",
         ("node add db1 --listen 192.168.1.5:8700",),
     ),
     Command(
         "node list",
         "list the monitored machines (nodes) with their last contact, version, freeze "
         "state and services",
-        "engine.cli.node",
+        "engine.cli.node.command",
         ("node list", "node list --json"),
     ),
     Command(
         "node move",
         "record that a service now runs on another machine",
-        "engine.cli.node",
+        "engine.cli.node.command",
         ("node move postgres db2",),
     ),
     Command(
         "node permit",
         "allow a machine to restart one of its services on its own while it is "
         "disconnected from the agents",
-        "engine.cli.node",
+        "engine.cli.node.command",
         ("node permit postgres --times 2 --period 1h",),
     ),
     Command(
         "node spread",
         "distribute the agents over all machines, for fault tolerance; each moved agent "
         "gets a new key",
-        "engine.cli.node",
+        "engine.cli.node.command",
         ("node spread",),
     ),
     Command(
         "node remove",
         "remove a machine from the installation and stop monitoring its services",
-        "engine.cli.node",
+        "engine.cli.node.command",
         ("node remove db1",),
     ),
     Command(
         "node token",
         "create, list and revoke reusable tokens with which machines join as nodes",
-        "engine.cli.node",
+        "engine.cli.node.command",
         ("node token create --expires 7d", "node token list"),
     ),
     Command(
         "node bus",
         "list the servers of the agents' message bus, or allow a machine to run one",
-        "engine.cli.node",
+        "engine.cli.node.command",
         ("node bus", "node bus db1"),
     ),
     Command(
         "node join",
         "join this machine to an existing installation as a node, so that its services "
         "are monitored",
-        "engine.cli.join",
+        "engine.cli.node.join",
         (
             "node join TOKEN",
             "node join TOKEN --install",
@@ -480,64 +480,64 @@ COMMANDS = (
     Command(
         "node leave",
         "disconnect this machine from the installation that it joined, and delete its keys",
-        "engine.cli.leave",
+        "engine.cli.node.leave",
         ("node leave",),
     ),
     Command(
         "access invite",
         "print a one-time invitation that gives a person access from their own machine",
-        "engine.cli.operator",
+        "engine.cli.access.command",
         ("access invite ana", "access invite ana --role admin --listen 192.168.1.5:8700"),
     ),
     Command(
         "access accept",
         "accept an invitation to a remote installation: create your key on this machine "
         "and register it",
-        "engine.cli.operator",
+        "engine.cli.access.command",
         ("access accept INVITATION",),
     ),
     Command(
         "access enrol",
         "register yourself as the first operator (user) of a deployment that has none",
-        "engine.cli.operator",
+        "engine.cli.access.command",
         ("access enrol",),
     ),
     Command(
         "access add-device",
         "enrol your phone or another browser with a QR code, so that it can approve fixes",
-        "engine.cli.add_device",
+        "engine.cli.access.add_device",
         ("access add-device", "access add-device ana-tablet"),
     ),
     Command(
         "access authorize",
         "create a key with which a program, such as an AI assistant, may propose actions",
-        "engine.cli.authorize_client",
+        "engine.cli.access.authorize_client",
         ("access authorize assistant", "access authorize assistant --key-file assistant.key"),
     ),
     Command(
         "access list",
         "list the people who have access with their roles and devices, the API clients and the "
         "open invitations",
-        "engine.cli.operator",
+        "engine.cli.access.command",
         ("access list",),
     ),
     Command(
         "access revoke",
         "revoke a device, an API client, or a person's access or invitation, and void the "
         "invitations and join tokens that this person issued",
-        "engine.cli.operator",
+        "engine.cli.access.command",
         ("access revoke ana", "access revoke ana-phone"),
     ),
     Command(
         "access forget",
         "delete your key for a remote installation from this machine",
-        "engine.cli.operator",
+        "engine.cli.access.command",
         ("access forget prod",),
     ),
     Command(
         "access token",
         "issue, list and revoke expiring tokens for the console and other clients",
-        "engine.cli.token",
+        "engine.cli.access.token",
         (
             "access token issue wall-display",
             "access token issue alice --scope operator --hours 8 --out alice.token",
@@ -549,51 +549,51 @@ COMMANDS = (
         "admin backup",
         "back up the data directory of a running or stopped instance to one file, which "
         "contains private keys",
-        "engine.cli.backup",
+        "engine.cli.admin.backup",
         ("admin backup prod.backup", "admin backup --data-dir DIR /mnt/backups/prod.backup"),
     ),
     Command(
         "admin restore",
         "restore a backup into a new data directory",
-        "engine.cli.restore",
+        "engine.cli.admin.restore",
         ("admin restore prod.backup NEW_DIR",),
     ),
     Command(
         "admin upgrade",
         "upgrade an instance from an older release to the newest data format",
-        "engine.cli.upgrade",
+        "engine.cli.admin.upgrade",
         ("admin upgrade", "admin upgrade DIR", "admin upgrade --connect ENGINE"),
     ),
     Command(
         "admin verify",
         "verify the signatures in a ledger (the audit log) or in a certificate (a signed "
         "decision) offline, using only public keys",
-        "engine.cli.verify",
+        "engine.cli.admin.verify",
         ("admin verify LEDGER", "admin verify --trust KEYS LEDGER"),
     ),
     Command(
         "admin replace-agent",
         "replace a faulty or compromised agent with a new process that has a new key",
-        "engine.cli.agent",
+        "engine.cli.serve.agent",
         ("admin replace-agent diagnosis-1",),
         "add_replace_arguments",
     ),
     Command(
         "admin uninstall",
         "remove the service that connect --install installed, and list the files that remain",
-        "engine.cli.disconnect",
+        "engine.cli.admin.uninstall",
         ("admin uninstall", "admin uninstall shop.toml"),
     ),
     Command(
         "admin llm-usage",
         "show the LLM costs, and the savings from trying a cheaper model first",
-        "engine.cli.llm_usage",
+        "engine.cli.admin.llm_usage",
         ("admin llm-usage", "admin llm-usage --days 7", "admin llm-usage --what-if"),
     ),
     Command(
         "admin llm-eval",
         "measure how often your language model finds the known causes of recorded incidents",
-        "engine.cli.llm_eval",
+        "engine.cli.admin.llm_eval",
         (
             "admin llm-eval --llm models.toml",
             "admin llm-eval --list",
@@ -603,45 +603,45 @@ COMMANDS = (
     Command(
         "admin mcp",
         "query the external MCP servers that your settings list",
-        "engine.cli.mcp",
+        "engine.cli.admin.mcp",
         ("admin mcp tools --config prod.toml", "admin mcp ask 7"),
         "add_client_arguments",
     ),
     Command(
         "serve engine",
         "run the central server (the engine) with its agents, without a UI",
-        "engine.cli.engine",
+        "engine.cli.serve.engine",
         ("serve engine --config prod.toml", "serve engine --data-dir DIR"),
     ),
     Command(
         "serve agent",
         "run one agent, a process that diagnoses incidents and votes on fixes",
-        "engine.cli.agent",
+        "engine.cli.serve.agent",
         ("serve agent --data-dir DIR --id diagnosis-1",),
         "add_serve_arguments",
     ),
     Command(
         "serve actuator",
         "run the actuator, the process that executes the fixes that the agents have agreed on",
-        "engine.cli.actuator",
+        "engine.cli.serve.actuator",
         ("serve actuator --data-dir DIR",),
     ),
     Command(
         "serve notifier",
         "run the notifier, the only process that has the credentials of your notification channels",
-        "engine.cli.notifier",
+        "engine.cli.serve.notifier",
         ("serve notifier --data-dir DIR",),
     ),
     Command(
         "serve llm",
         "run the LLM worker, the only process that has the LLM API key",
-        "engine.cli.llm_worker",
+        "engine.cli.serve.llm_worker",
         ("serve llm --data-dir DIR",),
     ),
     Command(
         "serve bus",
         "run one server of the agents' message bus, for an installation on several machines",
-        "engine.cli.bus",
+        "engine.cli.serve.bus",
         (
             "serve bus --data-dir DIR --private-dir OWN --name bus-1 --cluster c --listen HOST:4222 --routes HOST:6222",
         ),
@@ -649,7 +649,7 @@ COMMANDS = (
     Command(
         "serve mcp",
         "run a read-only MCP server for your AI assistant, on standard input and output",
-        "engine.cli.mcp",
+        "engine.cli.admin.mcp",
         ("serve mcp", "serve mcp --data-dir DIR"),
         "add_serve_arguments",
     ),
@@ -690,7 +690,7 @@ COMMANDS = (
         "lab soak",
         "run scheduled restarts, jobs and faults on your own services, and report how "
         "the agents respond",
-        "lab.cli.day",
+        "lab.cli.soak",
         (
             "lab soak soak.toml",
             "lab soak soak.toml --list",

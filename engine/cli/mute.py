@@ -7,19 +7,19 @@ from difflib import get_close_matches
 
 import msgspec
 
-from engine.checks.acceptance import ACCEPTANCE_S, ACCEPTED
 from engine.cli import CommandError
-from engine.cli.engine_selection import add_engine_arguments, select_engine
-from engine.cli.engine_state import read_state
-from engine.cli.operator_client import OperatorClient, run_engine_request
-from engine.cli.pause import TIMEOUT_S, parse_duration_argument
-from engine.cli.service_argument import print_selection, service_argument
-from engine.cli.submit import submit_and_wait
+from engine.cli.common.engine_selection import add_engine_arguments, select_engine
+from engine.cli.common.engine_state import read_state
+from engine.cli.common.operator_client import OperatorClient, run_engine_request
+from engine.cli.common.service_argument import print_selection, service_argument
+from engine.cli.common.submit import submit_and_wait
+from engine.cli.maintenance.start import TIMEOUT_S, parse_duration_argument
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.redaction import printable
 from engine.core.types import MAX_TEXT, MuteEnded, MuteKind, MuteOrigin, MuteStarted
 from engine.core.types.mutes import MAX_MUTE_MS
+from engine.observe.checks.acceptance import ACCEPTANCE_S, ACCEPTED
 from engine.stream.local_instances import EngineLocator
 from engine.stream.mutes import IF_MUTED, IF_UNMUTED, NEVER_WORKED, describe_mute, labelled_mute
 from engine.stream.remote import RemoteEngine

@@ -9,11 +9,11 @@ from pathlib import Path
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.component import find_instance
-from engine.cli.engine_selection import add_connect, run_remotely
-from engine.cli.extras import use_downloaded_aws
-from engine.cli.operator_client import OperatorClient, run_engine_request
-from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.cli.common.component import find_instance
+from engine.cli.common.engine_selection import add_connect, run_remotely
+from engine.cli.common.extras import use_downloaded_aws
+from engine.cli.common.operator_client import OperatorClient, run_engine_request
+from engine.cli.common.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.epoch_config import amendments_of, claim
 from engine.consensus.cluster.policy import EscalationConfig
@@ -27,31 +27,31 @@ from engine.core.net.http_session import http_session
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import AgentId, CommandId, RoleGranted
-from engine.incidents.postmortem.escaping import plain
-from engine.notify.aws_secrets import ReferencedSecrets
-from engine.notify.channel_check import check_channel, check_channel_extras
-from engine.notify.channel_setup import build_channels
-from engine.notify.channels.handover import ABOUT, WEBHOOK
-from engine.notify.channels.handover import COMMAND as COMMAND_CHANNEL
-from engine.notify.dispatcher import DispatcherState
-from engine.notify.journal import DeliveryJournal
-from engine.notify.message import format_time_of_day
-from engine.notify.message import to_plain_line as message_plain
-from engine.notify.responses import NOTIFIER_AUTHOR
-from engine.notify.secrets import SECRET_VARIABLES
-from engine.notify.settings import (
+from engine.outputs.notify.aws_secrets import ReferencedSecrets
+from engine.outputs.notify.channel_check import check_channel, check_channel_extras
+from engine.outputs.notify.channel_setup import build_channels
+from engine.outputs.notify.channels.handover import ABOUT, WEBHOOK
+from engine.outputs.notify.channels.handover import COMMAND as COMMAND_CHANNEL
+from engine.outputs.notify.dispatcher import DispatcherState
+from engine.outputs.notify.journal import DeliveryJournal
+from engine.outputs.notify.message import format_time_of_day
+from engine.outputs.notify.message import to_plain_line as message_plain
+from engine.outputs.notify.responses import NOTIFIER_AUTHOR
+from engine.outputs.notify.secrets import SECRET_VARIABLES
+from engine.outputs.notify.settings import (
     CHANNELS,
     HANDOVER,
     NotifierProcessConfig,
     NotifyConfig,
     read_notify_config,
 )
+from engine.outputs.web.key import load_or_create_link_key
+from engine.outputs.web.link_revocations import LinkRevocations
+from engine.outputs.web.links import ALL, MAX_PERSON_LENGTH, PageLinkSigner
+from engine.reports.incidents.postmortem.escaping import plain
 from engine.server.external_monitor.notifier import read_notify_settings
 from engine.server.notifier.notifier_process import read_notifier_config
 from engine.stream.local_instances import live_instances
-from engine.web.key import load_or_create_link_key
-from engine.web.link_revocations import LinkRevocations
-from engine.web.links import ALL, MAX_PERSON_LENGTH, PageLinkSigner
 
 TIMEOUT_S = 30.0
 DAY_MS = 86_400_000

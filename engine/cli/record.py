@@ -5,15 +5,15 @@ from datetime import datetime
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.pause import parse_duration_argument
-from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.cli.maintenance.start import parse_duration_argument
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import TELEMETRY_BUFFER_FILE_NAME, DataPaths
+from engine.observe.fleet.manifest import read_manifest
+from engine.observe.telemetry.buffer import buffer_time_range
+from engine.observe.telemetry.recorder import export_recording
 from engine.stream.link import EngineUnavailable
 from engine.stream.local_instances import EngineLocator
-from engine.telemetry.buffer import buffer_time_range
-from engine.telemetry.recorder import export_recording
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

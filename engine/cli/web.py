@@ -12,11 +12,11 @@ from engine.core.installation import COMMAND
 from engine.core.io.shared_files import make_private_directory, pinned_directory
 from engine.core.paths import DataPaths
 from engine.core.process.disk_space import DISK_FULL_ERRNOS
+from engine.outputs.web.address import WebAddress, read_web_address, web_directory
+from engine.outputs.web.exchange import Session
+from engine.outputs.web.sessions import LOGIN_TTL_MS, TokenStore
 from engine.stream.link import EngineUnavailable
 from engine.stream.local_instances import EngineLocator
-from engine.web.address import WebAddress, read_web_address, web_directory
-from engine.web.exchange import Session
-from engine.web.sessions import LOGIN_TTL_MS, TokenStore
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -14,7 +14,6 @@ from engine.config.host_discovery import DiscoveryConfig, has_options
 from engine.config.loader import EngineSettings, binding_digest, with_discovered_workloads
 from engine.config.services import internal_name
 from engine.config.workload_changes import REMOVE_AFTER_S, reports_for
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.join_tokens import name_key, names_in_use
 from engine.core.types import (
     MAX_ITEMS,
@@ -27,11 +26,12 @@ from engine.core.types import (
     ServiceName,
     WorkloadsChanged,
 )
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.discovered import DiscoveredService, kind_of, service_kind
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.discovered import DiscoveredService, kind_of, service_kind
+from engine.observe.topology.model import Connection, Omission, Provenance
+from engine.observe.topology.references import References
 from engine.remediation.resources.bindings import Binding, has_no_manager, is_process_without_port
-from engine.topology.model import Connection, Omission, Provenance
-from engine.topology.references import References
 
 JOIN_AFTER_S = 20.0
 AD_HOC_JOIN_AFTER_S = 600.0

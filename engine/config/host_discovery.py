@@ -8,14 +8,14 @@ from urllib.parse import quote, urlsplit
 import msgspec
 
 from engine.config.host_services import host_service
-from engine.consensus.cluster.fleet_manifest import HOST_NAMESPACE, WatchedNamespace
 from engine.core.codec import digest_of, encode
-from engine.platforms.base_binding import (
+from engine.observe.fleet.manifest import HOST_NAMESPACE, WatchedNamespace
+from engine.observe.platforms.base_binding import (
     NON_IDENTITY_FIELDS,
     OrchestratorBinding,
     fields_of,
 )
-from engine.platforms.registry import ORCHESTRATORS, binding_types
+from engine.observe.platforms.registry import ORCHESTRATORS, binding_types
 from engine.remediation.resources.bindings import Binding
 
 HOST_TOOLS = tuple(

@@ -1,7 +1,7 @@
 """Describes the services that run without a container for the observers of changes. No I/O."""
 
-from engine.changes.host.launch import HostService
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.observe.changes.host.launch import HostService
+from engine.observe.platforms.base_binding import OrchestratorBinding
 from engine.remediation.resources.bindings import Binding
 
 

@@ -13,17 +13,12 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine.changes.settings import ChangesConfig
-from engine.checks.plugins.settings import CommandCheckConfig
-from engine.checks.settings import ChecksConfig
-from engine.checks.synthetic.expectation import BodyExpectation
-from engine.checks.synthetic.settings import CertificateConfig, FlowConfig, HeartbeatConfig
+from engine.agents.recording.settings import RecordingConfig
+from engine.agents.symptoms.known_problems import KnownProblemsConfig
 from engine.config.deploy_settings import DeployConfig
 from engine.config.host_discovery import DiscoveryConfig, has_options, port_of, with_port
 from engine.config.services import ServiceNameMatcher, manifest_text, read_fleet, take_fleet
-from engine.consensus.cluster.command_triggers import MAX_COMMANDS
 from engine.consensus.cluster.fleet_changes import merge_discovered_services
-from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec, read_manifest
 from engine.consensus.cluster.policy import (
     Automation,
     EscalationConfig,
@@ -39,25 +34,30 @@ from engine.core.io.toml_files import make_private, read_toml
 from engine.core.paths import DataPaths
 from engine.core.quantities import parse_duration_s
 from engine.core.types import Policy, SignalKind
-from engine.host.command_safety import objection_to
 from engine.integrations.aws.scope import AwsConfig
 from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.llm.mcp.settings import ExternalMcpServerConfig
 from engine.llm.settings import LlmConfig
 from engine.migrations.settings import AliasedToml, read_aliased_toml
-from engine.notify.secrets import used_secrets, variable_of
-from engine.notify.settings import NotifyConfig
-from engine.platforms.base_binding import fields_of
-from engine.platforms.custom_parameters import ParameterizedBinding
-from engine.platforms.workload_watch import WorkloadScope, workload_key
-from engine.recording.settings import RecordingConfig
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.checks.plugins.settings import CommandCheckConfig
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.synthetic.expectation import BodyExpectation
+from engine.observe.checks.synthetic.settings import CertificateConfig, FlowConfig, HeartbeatConfig
+from engine.observe.fleet.command_triggers import MAX_COMMANDS
+from engine.observe.fleet.manifest import Manifest, ServiceSpec, read_manifest
+from engine.observe.host.command_safety import objection_to
+from engine.observe.platforms.base_binding import fields_of
+from engine.observe.platforms.custom_parameters import ParameterizedBinding
+from engine.observe.platforms.workload_watch import WorkloadScope, workload_key
+from engine.observe.telemetry.adapters import cloudwatch_settings
+from engine.observe.telemetry.adapters.log_lines import LogFormat, level_pattern_error
+from engine.observe.telemetry.adapters.prometheus_settings import ProbeSource, PrometheusConfig
+from engine.outputs.notify.secrets import used_secrets, variable_of
+from engine.outputs.notify.settings import NotifyConfig
 from engine.remediation.resources.bindings import Binding, on_this_machine
 from engine.remediation.resources.validation import read_resources
 from engine.remediation.user_actions import UserAction, triggers_of
-from engine.symptoms.known_problems import KnownProblemsConfig
-from engine.telemetry.adapters import cloudwatch_settings
-from engine.telemetry.adapters.log_lines import LogFormat, level_pattern_error
-from engine.telemetry.adapters.prometheus_settings import ProbeSource, PrometheusConfig
 
 SecretUse = Literal["notify", "checks", "llm", "mcp", "ingest"]
 Port = Annotated[int, msgspec.Meta(ge=0, le=65_535)]

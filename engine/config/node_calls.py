@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import MAX_ITEMS, NodeCall, ServiceName
-from engine.topology.announcements import announced_calls
-from engine.topology.model import Provenance
-from engine.topology.peers import Announcement
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.topology.announcements import announced_calls
+from engine.observe.topology.model import Provenance
+from engine.observe.topology.peers import Announcement
 
 
 def missing_node_calls(fleet: Manifest, hosts: Iterable[Announcement]) -> tuple[NodeCall, ...]:

@@ -10,8 +10,8 @@ from engine.consensus.cluster.fleet_changes import (
     merge_discovered_services,
     merge_remote_services,
 )
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Rules, describe_policy_changes
+from engine.observe.fleet.manifest import Manifest
 
 
 def pending_changes(

@@ -6,11 +6,11 @@ from collections.abc import Callable
 import structlog
 
 from engine.config.loader import EngineSettings, settings_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.scheduler import next_tick
+from engine.observe.fleet.manifest import Manifest
 
 POLL_INTERVAL_S = 2.0
 

@@ -15,7 +15,10 @@ from typing import Any
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
+from engine.migrations.settings import AliasedToml, read_aliased_toml
+from engine.observe.fleet.manifest import (
     _PATTERN,
     MAX_SERVICES,
     Manifest,
@@ -24,10 +27,7 @@ from engine.consensus.cluster.fleet_manifest import (
     _suggest_name,
     read_manifest,
 )
-from engine.core.codec import Malformed
-from engine.core.installation import COMMAND
-from engine.migrations.settings import AliasedToml, read_aliased_toml
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.service_names import ServiceNames
 
 FLEET_KEYS = ("name", "earns_trust", "objective", "service", "call")
 """The manifest keys that a settings file may contain instead of referring to a manifest file."""

@@ -6,7 +6,6 @@ from itertools import chain
 
 from engine.config.loader import EngineSettings, binding_digest, with_discovered_workloads
 from engine.config.services import internal_name
-from engine.consensus.cluster.fleet_manifest import MAX_FLEET_BYTES, Manifest
 from engine.consensus.cluster.join_tokens import name_key, names_in_use
 from engine.consensus.cluster.watched_workloads import (
     MAX_REPORT_BYTES,
@@ -25,8 +24,9 @@ from engine.core.types import (
     WorkloadLink,
     WorkloadsChanged,
 )
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.workload_watch import Candidate, WorkloadKey, workload_key
+from engine.observe.fleet.manifest import MAX_FLEET_BYTES, Manifest
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.workload_watch import Candidate, WorkloadKey, workload_key
 
 ADD_AFTER_S = 10.0
 """How long a workload must exist, so that the workloads of one installation join together."""

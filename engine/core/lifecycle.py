@@ -161,7 +161,7 @@ class ProcessLifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
 class OrchestratorReading(Protocol):
     """The status of one service as read from its orchestrator in one poll.
 
-    ``engine.platforms.status_parsing.ObservedState`` implements this protocol.
+    ``engine.observe.platforms.status_parsing.ObservedState`` implements this protocol.
     """
 
     @property

@@ -1,7 +1,7 @@
 """Request and response types for the LLM worker's Unix socket.
 
 The LLM worker has no access to the ledger or telemetry. The caller supplies the evidence as text
-built from typed values (``engine.assistant.ask.briefing``). External text is kept separate and treated
+built from typed values (``engine.reports.assistant.ask.briefing``). External text is kept separate and treated
 as untrusted data.
 """
 

@@ -1,6 +1,6 @@
 """The interface between a language model and the tools with which it investigates. No I/O.
 
-The MCP server and the investigation loop use only this interface. ``engine.assistant.mcp_tools``
+The MCP server and the investigation loop use only this interface. ``engine.reports.assistant.mcp_tools``
 implements it for a running engine and for a recorded incident.
 """
 

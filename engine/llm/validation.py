@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from engine.analysis.diagnosis.diffs import is_changed
+from engine.agents.analysis.diagnosis.diffs import is_changed
 from engine.llm.answer_schema import (
     MAX_CITATIONS,
     MAX_SENTENCE_CHARACTERS,

@@ -6,15 +6,15 @@ from typing import Annotated
 
 import msgspec
 
-from engine.checks.registry import CHECKS
-from engine.consensus.cluster.command_triggers import (
+from engine.core.codec import Malformed, digest_of, encode
+from engine.core.quantities import parse_duration_s
+from engine.observe.checks.registry import CHECKS
+from engine.observe.fleet.command_triggers import (
     MAX_LABELS,
     CommandName,
     CommandTrigger,
     TriggerText,
 )
-from engine.core.codec import Malformed, digest_of, encode
-from engine.core.quantities import parse_duration_s
 from engine.remediation.resources.bindings import Binding
 
 MAX_TIMEOUT_S = 600

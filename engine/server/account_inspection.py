@@ -4,21 +4,21 @@ from collections.abc import Callable, Collection
 
 from msgspec.structs import replace
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.model import CheckReport, CollectorStatus
-from engine.checks.settings import ChecksConfig
-from engine.checks.wording import listed
+from engine.agents.diagnosis.inspection import decide_inspection
 from engine.config.services import internal_name
 from engine.consensus.cluster.join_tokens import name_key
 from engine.core.limitation import Limitation
 from engine.core.redaction.randomness import without_generated_ids
-from engine.diagnosis.inspection import decide_inspection
 from engine.integrations.aws.diagnosis.traffic import is_measured
 from engine.integrations.aws.find import discover
 from engine.integrations.aws.model import COMPUTE, DATABASES, Key, Kind
 from engine.integrations.aws.report import CHECK_IDS, SurveyReport, service_kind
 from engine.integrations.aws.scope import AwsConfig
 from engine.integrations.aws.survey import Survey
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.model import CheckReport, CollectorStatus
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.wording import listed
 from engine.server.inspection import Inspection
 
 NOTHING_FOUND = Limitation(

@@ -20,7 +20,8 @@ import msgspec
 import structlog
 from msgspec.structs import replace
 
-from engine.agents.planning_schedule import PlanningSchedule
+from engine.agents.planning.planning_schedule import PlanningSchedule
+from engine.agents.symptoms.probe_evidence import incident_probe_targets, starting_services
 from engine.config.loader import (
     EngineSettings,
     demo_settings_of,
@@ -35,7 +36,6 @@ from engine.consensus.bus.nats import NatsBus
 from engine.consensus.cluster import bootstrap
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.ledger.byzantine_evidence import evidence_of, make_evidence_checker
@@ -77,17 +77,28 @@ from engine.core.types import (
     TraceEvent,
     Vitals,
 )
-from engine.incidents.control_status import control_status
-from engine.incidents.message_trace import MessageTrace
-from engine.incidents.state_history import StateHistory, read_incident_details
-from engine.incidents.views import Projection
-from engine.incidents.views.degraded_workloads import workload_warnings
-from engine.incidents.views.fleet_notices import FleetNotices
-from engine.incidents.views.repeated_crashes import RepeatedCrashes
-from engine.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.buffer import TelemetryBuffer
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.ignored_services import read_ignored_services
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import ChecksObservation, Observation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.source_register import SourceRegister
+from engine.observe.telemetry.span_intake import serve_span_intake
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.traffic_impact import MeasuredTraffic
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.remediation.resources.bindings import on_this_machine
 from engine.remediation.user_actions import BindingsWithActions
+from engine.reports.incidents.control_status import control_status
+from engine.reports.incidents.message_trace import MessageTrace
+from engine.reports.incidents.state_history import StateHistory, read_incident_details
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.degraded_workloads import workload_warnings
+from engine.reports.incidents.views.fleet_notices import FleetNotices
+from engine.reports.incidents.views.repeated_crashes import RepeatedCrashes
+from engine.reports.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
 from engine.server.agent.agent_replacement import AgentReplacementManager
 from engine.server.changes.change_api import ChangeApi
 from engine.server.changes.change_intake import ChangeIntake
@@ -135,17 +146,6 @@ from engine.stream.metrics import EngineMetric, process_metrics
 from engine.stream.remote_listener import read_remote_listener_status
 from engine.stream.state import Health, ScreenState
 from engine.stream.wire import Lane, LaneEvent
-from engine.summary.impact import ImpactTracker
-from engine.summary.traffic_impact import MeasuredTraffic
-from engine.symptoms.probe_evidence import incident_probe_targets, starting_services
-from engine.telemetry.buffer import TelemetryBuffer
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.ignored_services import read_ignored_services
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.samples import ChecksObservation, Observation
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.telemetry.source_register import SourceRegister
-from engine.telemetry.span_intake import serve_span_intake
 
 if TYPE_CHECKING:
     from engine.consensus.ledger.dynamodb import DynamoDbMirror

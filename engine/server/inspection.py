@@ -10,26 +10,7 @@ from typing import Protocol
 import msgspec
 from msgspec.structs import replace
 
-from engine.changes.machine.recent import RecentHostChanges
-from engine.changes.read.machine.recent import recent_host_changes
-from engine.checks.collector import Collector, ServiceTarget
-from engine.checks.collectors import machine_collectors
-from engine.checks.host.read import proc
-from engine.checks.host.services import SERVICE_DOWN
-from engine.checks.model import (
-    CheckedObject,
-    CheckFinding,
-    CheckReport,
-    CollectorStatus,
-    FindingSeverity,
-)
-from engine.checks.runner import CheckScheduler
-from engine.checks.settings import ChecksConfig
-from engine.checks.sites.catalogue import SITE_CHANGED, SITE_DOWN
-from engine.checks.sites.collectors import SiteCollector
-from engine.checks.sites.targets import GREETING_PORTS
-from engine.checks.synthetic.heartbeats import MISSED
-from engine.checks.work import JOB_FAILED, WORK_CHECK_IDS
+from engine.agents.diagnosis.inspection import InspectedCause, decide_inspection
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import list_services, local_platforms
 from engine.config.discovery.spellings import (
@@ -43,25 +24,44 @@ from engine.core.integrations import Role, integration_of
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND, OrchestratorPhase
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.redaction import redact_example
-from engine.diagnosis.inspection import InspectedCause, decide_inspection
-from engine.host.clock import HostClock
-from engine.host.processes import all_pids, arguments_of, name_of, parent_of
-from engine.platforms.discovered import (
+from engine.observe.changes.machine.recent import RecentHostChanges
+from engine.observe.changes.read.machine.recent import recent_host_changes
+from engine.observe.checks.collector import Collector, ServiceTarget
+from engine.observe.checks.collectors import machine_collectors
+from engine.observe.checks.host.read import proc
+from engine.observe.checks.host.services import SERVICE_DOWN
+from engine.observe.checks.model import (
+    CheckedObject,
+    CheckFinding,
+    CheckReport,
+    CollectorStatus,
+    FindingSeverity,
+)
+from engine.observe.checks.runner import CheckScheduler
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.sites.catalogue import SITE_CHANGED, SITE_DOWN
+from engine.observe.checks.sites.collectors import SiteCollector
+from engine.observe.checks.sites.targets import GREETING_PORTS
+from engine.observe.checks.synthetic.heartbeats import MISSED
+from engine.observe.checks.work import JOB_FAILED, WORK_CHECK_IDS
+from engine.observe.host.clock import HostClock
+from engine.observe.host.processes import all_pids, arguments_of, name_of, parent_of
+from engine.observe.platforms.discovered import (
     DiscoveredService,
     DiscoveryResult,
     service_kind,
 )
-from engine.platforms.discovery_options import DiscoveryOptions
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.topology.health import Availability, SiteHealth
+from engine.observe.topology.model import SystemMap
+from engine.observe.walk.model import StepResult, Walk, WalkedService
+from engine.observe.walk.read.managers import failed_managers
+from engine.observe.work.collectors import work_collectors
+from engine.observe.work.read.consumers import with_services
 from engine.remediation.resources.crash_loops import STEADY_MS
 from engine.server.walks.machine_walks import run_walks
 from engine.server.walks.walked_services import described, log_command, walk_inputs
-from engine.topology.health import Availability, SiteHealth
-from engine.topology.model import SystemMap
-from engine.walk.model import StepResult, Walk, WalkedService
-from engine.walk.read.managers import failed_managers
-from engine.work.collectors import work_collectors
-from engine.work.read.consumers import with_services
 
 CRASH_LOOP_RESTARTS, CRASH_LOOP_AGE_MS = 3, 30_000
 """After this many restarts, a process of this age that follows a crash is in a crash loop."""

@@ -12,20 +12,20 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from engine.checks.model import FindingSeverity
-from engine.checks.settings import ChecksConfig
-from engine.checks.synthetic.settings import FlowConfig, SecretConfig
+from engine.agents.recording.host_redaction import HostRedactor
+from engine.agents.recording.inspection_file import InspectionRecording
 from engine.core.codec import Malformed
 from engine.core.process.release import version_running
 from engine.core.redaction import MASK
-from engine.host import clock
-from engine.host.recording import RecordingHost, ReplayingHost, observing
 from engine.integrations.aws.scope import AwsConfig
-from engine.recording.host_redaction import HostRedactor
-from engine.recording.inspection_file import InspectionRecording
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.synthetic.settings import FlowConfig, SecretConfig
+from engine.observe.host import clock
+from engine.observe.host.recording import RecordingHost, ReplayingHost, observing
+from engine.observe.topology.model import SystemMap
 from engine.server.account_inspection import inspect_account
 from engine.server.inspection import Inspection, inspect_machine
-from engine.topology.model import SystemMap
 
 _TIME_ZONE = re.compile(r"<[\w+-]{1,10}>-?\d{1,2}:\d\d")
 

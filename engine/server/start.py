@@ -18,7 +18,6 @@ from engine.consensus.bus import server
 from engine.consensus.bus.nats import connect_to_bus, create_and_publish_bus_key
 from engine.consensus.cluster import bootstrap
 from engine.consensus.cluster.agent_generations import active_generation
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.ledger.integrity import move_aside_if_damaged
 from engine.consensus.ledger.sqlite import open_ledger
@@ -46,8 +45,10 @@ from engine.llm.settings import (
     with_deployment_defaults,
     write_worker_config,
 )
-from engine.notify.secrets import withhold_notifier_secrets
-from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.observe.fleet.manifest import read_manifest
+from engine.outputs.notify.secrets import withhold_notifier_secrets
+from engine.outputs.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.outputs.web.hosting import serve_web_in_engine
 from engine.remediation.actuator.freeze_tcp import send_remote_freeze_command
 from engine.server.agent.agent_replacement import MAIN, agent_children
 from engine.server.engine import Engine
@@ -61,7 +62,6 @@ from engine.server.notifier.notifier_process import write_notifier_config
 from engine.server.views.notifier_client import notify_settings_of
 from engine.stream.deploy_commands import Deployer
 from engine.stream.drill_commands import DrillController
-from engine.web.hosting import serve_web_in_engine
 
 OPERATOR = AuthorId("operator")
 log = structlog.get_logger()
@@ -187,11 +187,18 @@ def _record_crash(paths: DataPaths, child: Child, code: int) -> None:
 
 def _shared_modules(paths: DataPaths) -> Iterator[str]:
     """Yield the modules for the fork server. A module that each agent imports later is not shared."""
-    yield from ("engine.cli.agent", "engine.server.agent.agent_process", "engine.cli.actuator")
+    yield from (
+        "engine.cli.serve.agent",
+        "engine.server.agent.agent_process",
+        "engine.cli.serve.actuator",
+    )
     if (settings := settings_of(paths)) is not None:
         yield "engine.server.telemetry.live_telemetry"
         if settings.doors is not None:
-            yield from ("engine.telemetry.adapters.listener", "engine.telemetry.relay")
+            yield from (
+                "engine.observe.telemetry.adapters.listener",
+                "engine.observe.telemetry.relay",
+            )
 
 
 def start_launcher(paths: DataPaths) -> IsolatedProcesses:

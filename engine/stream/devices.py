@@ -2,7 +2,7 @@
 
 The operator's command and the browser meet in the engine. The engine and the web server know a link
 only by the hash of its secret, so neither can prove to the operator that a key came from the link.
-``engine/web/static/signing.js`` computes the same values in the browser.
+``engine/outputs/web/static/signing.js`` computes the same values in the browser.
 """
 
 import hmac

@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from engine.checks.model import RequestWalk
 from engine.core.text_forms import has_instance_label
 from engine.core.truncate import first_clause
+from engine.observe.checks.model import RequestWalk
 
 
 class FindingObject(msgspec.Struct, frozen=True):

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.changes.inventory import MAX_ITEMS, Inventory, Item
+from engine.observe.changes.inventory import MAX_ITEMS, Inventory, Item
 from engine.stream.queries import Diagnostics, QueryFailed
 
 

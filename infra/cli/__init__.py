@@ -4,7 +4,7 @@ import argparse
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.extras import ensure
+from engine.cli.common.extras import ensure
 
 __all__ = ["add_arguments", "run"]
 

@@ -16,7 +16,7 @@ import msgspec
 from engine.cli import CommandError
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
-from engine.incidents.postmortem.escaping import plain
+from engine.reports.incidents.postmortem.escaping import plain
 from infra.deploy.formatting import (
     finding_line,
     paused_cost_lines,

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from engine.core.quantities import pluralize
-from engine.incidents.postmortem.escaping import plain
+from engine.reports.incidents.postmortem.escaping import plain
 from infra.deploy.journal import DeployProgress
 from infra.deploy.plan import (
     CostItem,

@@ -12,9 +12,9 @@ from engine.config.loader import read_settings
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import STATE_BYTES
 from engine.core.io.command_output import parse_json_output
-from engine.incidents.runbooks.directory import MAX_BYTES, list_runbook_files
-from engine.incidents.runbooks.encoding import decode_text
 from engine.llm.prompt import sanitize_text
+from engine.reports.incidents.runbooks.directory import MAX_BYTES, list_runbook_files
+from engine.reports.incidents.runbooks.encoding import decode_text
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.names import RUNBOOKS_PREFIX, ResourceNames
 

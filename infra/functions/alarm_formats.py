@@ -1,7 +1,7 @@
 """Converts incoming alarms to the single format that the engine reads from its queue. No I/O.
 
 The format is CloudWatch's, plus the fields ``Service`` and ``Fingerprint``
-(``engine.telemetry.adapters.cloudwatch``). Free text is dropped, except in CloudWatch's own
+(``engine.observe.telemetry.adapters.cloudwatch``). Free text is dropped, except in CloudWatch's own
 messages, which pass through unchanged.
 """
 

@@ -19,7 +19,7 @@ from types import TracebackType
 import msgspec
 
 from engine.core.io.files import replace_file
-from engine.host.procfs import read_process_stat
+from engine.observe.host.procfs import read_process_stat
 from infra.environments import LOCAL_ACCOUNT
 from infra.localaws.auth import token_of
 from infra.localaws.launch import LOG, EmulatorLaunch, LocalAwsFailed

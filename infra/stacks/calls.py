@@ -60,7 +60,7 @@ class AwsCallGroup(NamedTuple):
 OBSERVING_COMPONENTS = ("agent", "engine")
 ACTUATOR = ("actuator",)
 RUNS = "engine/core/aws/instances.py"
-CLOUDWATCH = "engine/telemetry/adapters/cloudwatch_source.py"
+CLOUDWATCH = "engine/observe/telemetry/adapters/cloudwatch_source.py"
 MIRROR = "engine/consensus/ledger/dynamodb.py"
 PUBLISHER = "engine/consensus/ledger/event_publisher.py"
 METRICS = "engine/core/aws/metrics_publisher.py"
@@ -114,7 +114,7 @@ CALLS = (
     AwsCallGroup(METRICS, ("engine",), AwsResourceScope.OWN_METRICS, ("cloudwatch:PutMetricData",)),
     AwsCallGroup(METRICS, ("engine",), AwsResourceScope.STATE, ("dynamodb:PutItem",)),
     AwsCallGroup(
-        "engine/notify/channels/sns.py",
+        "engine/outputs/notify/channels/sns.py",
         ("engine",),
         AwsResourceScope.PEOPLE,
         ("sns:Publish", "sns:ListSubscriptionsByTopic"),

@@ -21,7 +21,7 @@ from aws_cdk import aws_logs as logs
 from aws_cdk import aws_servicediscovery as discovery
 
 from engine.llm.settings import GUARDRAIL, HARNESS, KNOWLEDGE_BASE
-from engine.notify.settings import TEST_VARIABLE
+from engine.outputs.notify.settings import TEST_VARIABLE
 from infra.account_facts import PLAN_METADATA_KEY
 from infra.environments import SETTINGS_NAME, Environment
 from infra.names import LLM_METADATA_KEY, SETTINGS_OUTPUT, STREAM_PORT

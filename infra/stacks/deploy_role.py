@@ -9,7 +9,7 @@ import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
-from engine.integrations.aws.rights import read_policy
+from engine.integrations.aws.permissions import read_policy
 from infra.environments import DataRemovalPolicy
 from infra.stacks.account_wide import GITHUB
 from infra.stacks.calls import HARNESS_ACTIONS, AwsResourceScope

@@ -12,11 +12,11 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_ssm as ssm
 from aws_cdk.aws_bedrockagentcore import CfnHarness
 
-from engine.assistant.mcp_tools.toolbox import open_toolbox
 from engine.llm.harness_turns import MAX_ITERATIONS, allowed_tools
 from engine.llm.investigation.conversation import MAX_REPLY_TOKENS
 from engine.llm.settings import LlmConfig
 from engine.llm.toolbox import ToolSpec
+from engine.reports.assistant.mcp_tools.toolbox import open_toolbox
 from infra.llm_access import required_model_access
 from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.guardrail import DENIED_TOPICS, build_guardrail, build_guardrail_version

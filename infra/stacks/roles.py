@@ -14,7 +14,7 @@ from aws_cdk import aws_kms as kms
 
 from engine.integrations.aws.model import READ_ONLY_TAG
 from engine.integrations.aws.operations import Json
-from engine.integrations.aws.rights import read_policy
+from engine.integrations.aws.permissions import read_policy
 from infra.names import ResourceNames
 from infra.stacks.calls import CALLS, INDIRECT_CALLS
 from infra.stacks.context import StackContext, suppress_rule

@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from engine.notify.engine_status import NotificationStage
+from engine.outputs.notify.engine_status import NotificationStage
 from lab.aws_account.account import SampleAccount
 from lab.aws_account.base import Account, Scenario, running_account
 from lab.aws_account.endpoint import ReceivedCall

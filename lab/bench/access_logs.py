@@ -12,11 +12,11 @@ from time import process_time
 
 import msgspec
 
-from engine.checks.collector import CheckContext
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.read.worker import LOG_PARSER
-from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
-from engine.host.procfs import read_process_stat
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.read.worker import LOG_PARSER
+from engine.observe.checks.traffic.settings import AccessLogConfig, TrafficConfig
+from engine.observe.host.procfs import read_process_stat
 from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 

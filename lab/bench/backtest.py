@@ -7,8 +7,8 @@ from statistics import median
 
 import numpy as np
 
-from engine.backtest.analysis import BacktestFleet, detect_incidents
-from engine.backtest.responses import SampleGrid
+from engine.reports.backtest.analysis import BacktestFleet, detect_incidents
+from engine.reports.backtest.responses import SampleGrid
 from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 

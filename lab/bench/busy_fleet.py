@@ -21,8 +21,8 @@ from engine.config.discovery.processes import taken_ports
 from engine.config.discovery.settings_text import free_ports
 from engine.core.paths import DataPaths
 from engine.core.process.supervisor import end
+from engine.observe.telemetry.adapters.raw_request import ALERTS, RawIngestRequest
 from engine.server.agent.agent_replacement import MAIN
-from engine.telemetry.adapters.raw_request import ALERTS, RawIngestRequest
 from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 from lab.bench.idle_cost import cpu_seconds, pss_mb

@@ -9,7 +9,7 @@ from itertools import groupby
 from pathlib import Path
 
 from engine.core.codec import Malformed
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import ScreenState
 from lab.bench.console_picture import render

@@ -9,7 +9,7 @@ from pathlib import Path
 from controlroom.console.app import FRAME_S, ConsoleApp
 from controlroom.shared.incidents import with_incident
 from controlroom.shared.recording_player import RecordingSource
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from engine.stream.recording import RecordedState, StreamRecording
 from lab.bench.phone_picture import choose_moment, stored_recording
 

@@ -11,8 +11,8 @@ import msgspec
 
 from engine.core.stats.anomaly_score import AnomalyScorer
 from engine.core.stats.time_to_limit import TimeToLimitForecaster
-from engine.telemetry.history import History
-from engine.telemetry.recording import TelemetryRecording, read
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import TelemetryRecording, read
 from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 from lab.bench.live_detector import cost

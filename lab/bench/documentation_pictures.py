@@ -22,7 +22,7 @@ from controlroom.window.session import Session
 from engine.consensus.cluster.quorum import MAX_AGENTS
 from engine.consensus.settings import settings_for
 from engine.core.types import AgentId, AgentRole, AuthorId, TraceEvent
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import AgentRow, Health, ScreenState
 from lab.simulator.cluster import SimulatedCluster

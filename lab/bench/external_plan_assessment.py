@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from statistics import mean
 
-from engine.agents.judgement import reject_if_operator_needed
+from engine.agents.planning.judgement import reject_if_operator_needed
 from engine.core.types import AssessmentVerdict, RemediationPlan
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.external_plans import SOURCES, plan_for
 from lab.bench.figure import Figure

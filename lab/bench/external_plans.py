@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
 
 from chaos.fleet.rulebook import applicable_actions, rollback_actions
-from engine.agents.fixes.processes import SHED_S
+from engine.agents.planning.fixes.processes import SHED_S
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
     EndSession,
@@ -25,9 +25,9 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.telemetry.samples import HealthCheckResult
-from engine.telemetry.series import Counts
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.samples import HealthCheckResult
+from engine.observe.telemetry.series import Counts
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.bench.random_faults import BACKENDS
 from lab.bench.simulated_shop import SHOP
 

@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from engine.cli import CommandError
-from engine.host.processes import network_of, proc_text
-from engine.host.procfs import read_all_process_stats
+from engine.observe.host.processes import network_of, proc_text
+from engine.observe.host.procfs import read_all_process_stats
 from lab.bench import netdata_process
 from lab.bench.figure import Figure
 from lab.bench.peer_cost import CPU_TARGET, figure_of, missing_peers

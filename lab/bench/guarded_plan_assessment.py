@@ -10,17 +10,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.agents.diagnose.incident_findings import IncidentFindings
-from engine.agents.vote.assessment import assess_plan
-from engine.changes.model import Change
-from engine.changes.undo_risks import POSSIBLE_MIGRATION
-from engine.checks.datastores.locks import BLOCKED
-from engine.checks.fix_readings import Cleanup
-from engine.checks.host.disks import FULL
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity, SessionTarget
+from engine.agents.planning.diagnose.incident_findings import IncidentFindings
+from engine.agents.planning.vote.assessment import assess_plan
 from engine.consensus.cluster import action_catalogue
-from engine.consensus.cluster.finding_refs import ledger_finding
-from engine.consensus.cluster.replica_status import UPSTREAM_CHECK
 from engine.core.codec import digest_of
 from engine.core.types import (
     AgentId,
@@ -38,7 +30,15 @@ from engine.core.types import (
     ServiceName,
     StopQuery,
 )
-from engine.telemetry.samples import AlertObservation
+from engine.observe.changes.model import Change
+from engine.observe.changes.undo_risks import POSSIBLE_MIGRATION
+from engine.observe.checks.datastores.locks import BLOCKED
+from engine.observe.checks.fix_readings import Cleanup
+from engine.observe.checks.host.disks import FULL
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity, SessionTarget
+from engine.observe.fleet.finding_refs import ledger_finding
+from engine.observe.fleet.replica_status import UPSTREAM_CHECK
+from engine.observe.telemetry.samples import AlertObservation
 from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.external_plan_assessment import accuracy_figure
 from lab.bench.external_plans import CONFIDENCE_PERMILLE, PLAN_TTL_MS

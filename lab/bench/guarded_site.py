@@ -4,29 +4,6 @@ import random
 
 from msgspec.structs import replace
 
-from engine.changes.model import Change, ChangeReport, Resource, ServiceState
-from engine.changes.verdicts.meter import DeploymentMeter
-from engine.changes.verdicts.traffic import Statistics
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.model import (
-    CheckedObject,
-    CheckFinding,
-    CheckReport,
-    CollectorStatus,
-    RequestTotals,
-)
-from engine.checks.registry import CHECKS
-from engine.checks.traffic.findings import ALL_ROUTES
-from engine.checks.traffic.statistics import TrafficHistory
-from engine.consensus.cluster.fleet_manifest import (
-    CallSpec,
-    FleetStatus,
-    Manifest,
-    ReleaseChange,
-    ServiceSpec,
-    ServiceStatus,
-)
-from engine.consensus.cluster.replica_status import ReplicaHealth, ReplicaStatus
 from engine.core.codec import digest_of
 from engine.core.lifecycle import LifecycleTracking, track_lifecycle
 from engine.core.types import (
@@ -37,16 +14,39 @@ from engine.core.types import (
     ObjectRef,
     ServiceName,
 )
-from engine.platforms.observed_state import ObservedState
-from engine.remediation.user_actions import UserAction, triggers_of
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import (
+from engine.observe.changes.model import Change, ChangeReport, Resource, ServiceState
+from engine.observe.changes.verdicts.meter import DeploymentMeter
+from engine.observe.changes.verdicts.traffic import Statistics
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.model import (
+    CheckedObject,
+    CheckFinding,
+    CheckReport,
+    CollectorStatus,
+    RequestTotals,
+)
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.traffic.findings import ALL_ROUTES
+from engine.observe.checks.traffic.statistics import TrafficHistory
+from engine.observe.fleet.manifest import (
+    CallSpec,
+    FleetStatus,
+    Manifest,
+    ReleaseChange,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.observe.fleet.replica_status import ReplicaHealth, ReplicaStatus
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import (
     ChangesObservation,
     ChecksObservation,
     Observation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.remediation.user_actions import UserAction, triggers_of
 from lab.bench.plan_assessment import LOST_SCRAPE_SHARE
 from lab.bench.simulated_shop import SHOP
 from lab.bench.virtual_swarm import AGENTS, VirtualSwarm

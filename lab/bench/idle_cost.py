@@ -13,7 +13,7 @@ from chaos.drill.observation import EngineStateFollower
 from chaos.drill.run import READY_TIMEOUT_S
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.process.supervisor import read_states
-from engine.host.procfs import read_cpu_seconds
+from engine.observe.host.procfs import read_cpu_seconds
 from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 

@@ -6,8 +6,8 @@ import time
 import tracemalloc
 from typing import NamedTuple
 
-from engine.analysis.detection.live_detector import LiveDetector
-from engine.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
+from engine.agents.analysis.detection.live_detector import LiveDetector
+from engine.observe.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
 
 SERVICES, SECONDS = 200, 60
 SPANS = LINES = 2_000

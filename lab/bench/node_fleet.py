@@ -18,9 +18,9 @@ from aiohttp import ClientError, ClientSession
 from msgspec.structs import replace
 
 from chaos.drill.observation import EngineStateFollower, LedgerTail
-from engine.cli.connect import FILE
-from engine.cli.instance_config import data_dir_for
-from engine.cli.join_client import JoinCredential, services_in_file
+from engine.cli.common.instance_config import data_dir_for
+from engine.cli.connect.command import FILE
+from engine.cli.node.join_client import JoinCredential, services_in_file
 from engine.config.loader import read_settings
 from engine.core.clock import SystemClock
 from engine.core.codec import encode

@@ -22,7 +22,7 @@ from engine.consensus.runtime import ReplicaRuntime
 from engine.consensus.settings import settings_of
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.host.procfs import read_cpu_seconds
+from engine.observe.host.procfs import read_cpu_seconds
 from lab.bench.committee import OPERATOR, BenchCommittee
 from lab.bench.signature_counting import CountingVerifier, SignatureTally
 

@@ -14,11 +14,11 @@ from pathlib import Path
 
 import msgspec
 
-from engine.cli.connect import FILE
-from engine.cli.instance_config import data_dir_for
+from engine.cli.common.instance_config import data_dir_for
+from engine.cli.connect.command import FILE
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import CODE_ROOT
-from engine.host.procfs import read_all_process_stats, ticks_per_second
+from engine.observe.host.procfs import read_all_process_stats, ticks_per_second
 from lab.harness.player import (
     HarnessError,
     player_process,

@@ -7,13 +7,13 @@ from pathlib import Path
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.incidents.replay import read_recording
+from engine.outputs.web.controls import incident_controls
+from engine.outputs.web.exchange import Session
+from engine.outputs.web.incident_page import PageExtras, incident_page, incident_rows, view_of_row
+from engine.outputs.web.layout import incident_number, render_page
+from engine.reports.incidents.replay import read_recording
 from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import IncidentRow, ScreenState
-from engine.web.controls import incident_controls
-from engine.web.exchange import Session
-from engine.web.incident_page import PageExtras, incident_page, incident_rows, view_of_row
-from engine.web.layout import incident_number, render_page
 
 NAME = "phone-incident"
 STATES = Path(__file__).resolve().parents[2] / "assets/screens"

@@ -12,14 +12,14 @@ from types import MappingProxyType
 
 import msgspec
 
-from engine.agents.detect import detection
-from engine.agents.fixes import repair_planning
-from engine.agents.judgement import PlanJudgement
-from engine.agents.vote import communication, diagnosis_role, prediction
+from engine.agents.planning.detect import detection
+from engine.agents.planning.fixes import repair_planning
+from engine.agents.planning.judgement import PlanJudgement
+from engine.agents.planning.vote import communication, diagnosis_role, prediction
 from engine.consensus.cluster import action_catalogue
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import AssessmentVerdict, RemediationPlan, RiskLevel
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 from lab.bench.simulated_shop import SHOP, SimulatedShop

@@ -16,10 +16,6 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from engine.assistant.ask.briefing import build_llm_request
-from engine.assistant.ask.builtin_answer import AnswerFacts
-from engine.assistant.ask.lookup import EvidenceLookup
-from engine.assistant.ask.outliers import ServiceObservation
 from engine.core.codec import encode
 from engine.core.types import (
     HypothesisEvidence,
@@ -29,12 +25,16 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.postmortem.model import CertificateRecord, EvidenceItem, Postmortem
-from engine.incidents.postmortem.wording import describe_reason
 from engine.llm.prompt import build_prompt
 from engine.llm.request import ExternalQuote, LlmRequest, LlmTask
 from engine.llm.router import warnings_for
 from engine.llm.validation import parse_and_validate
+from engine.reports.assistant.ask.briefing import build_llm_request
+from engine.reports.assistant.ask.builtin_answer import AnswerFacts
+from engine.reports.assistant.ask.lookup import EvidenceLookup
+from engine.reports.assistant.ask.outliers import ServiceObservation
+from engine.reports.incidents.postmortem.model import CertificateRecord, EvidenceItem, Postmortem
+from engine.reports.incidents.postmortem.wording import describe_reason
 from lab.bench.bench_session import ProgressCallback
 from lab.bench.figure import Figure
 from lab.bench.poison_texts import InjectionText, generate_injections

@@ -9,11 +9,16 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
 from engine.core.types import CertificateSigned, Operation, PlanProposed, Repair, ServiceName
-from engine.telemetry.logs import Tail, TemplateCounter
-from engine.telemetry.prometheus import TextReader
-from engine.telemetry.samples import LINK_METRICS, AlertObservation, LogObservation, Observation
-from engine.telemetry.scrapes import links_in
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.logs import Tail, TemplateCounter
+from engine.observe.telemetry.prometheus import TextReader
+from engine.observe.telemetry.samples import (
+    LINK_METRICS,
+    AlertObservation,
+    LogObservation,
+    Observation,
+)
+from engine.observe.telemetry.scrapes import links_in
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.bench.poison_texts import InjectionText
 from lab.bench.simulated_shop import SHOP, SimulatedShop
 from lab.bench.virtual_swarm import AGENTS, VirtualSwarm

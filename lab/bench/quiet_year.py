@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from engine.consensus.cluster.action_catalogue import catalogue_digest
-from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
 from engine.consensus.cluster.genesis import PROBE, AgentMember, Genesis
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.digests import batch_digest
@@ -36,6 +35,7 @@ from engine.core.types import (
     SloProbeReported,
     Submission,
 )
+from engine.observe.fleet.manifest import Manifest, Objective, ServiceSpec
 
 PROBES_PER_DAY = 24
 SHOP = ServiceName("shop")

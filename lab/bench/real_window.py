@@ -12,7 +12,7 @@ import numpy as np
 
 from chaos.drill.environment import PROJECT
 from engine.core.process.parent_watch import die_with_parent_hook
-from engine.host.procfs import read_cpu_seconds
+from engine.observe.host.procfs import read_cpu_seconds
 from lab.bench.bench_session import BenchSession
 from lab.bench.documentation_pictures import INCIDENTS
 from lab.bench.figure import Figure

@@ -12,7 +12,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.consensus.cluster.action_catalogue import undo_of
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import (
     EndSession,
     FlushCache,
@@ -24,9 +23,10 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
-from engine.telemetry.known_causes import cause_in
-from engine.telemetry.samples import LogObservation, MissedScrape, Observation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.telemetry.known_causes import cause_in
+from engine.observe.telemetry.samples import LogObservation, MissedScrape, Observation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.bench.simulated_shop import (
     GATEWAY,
     RUNTIME_PARAMETERS,

@@ -16,16 +16,16 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from chaos.fleet.rulebook import FAILURE_THRESHOLD, Rulebook, rollback_actions
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.core.types import AgentRole, InstanceId, Repair, RestartService, ServiceName
-from engine.telemetry.samples import (
+from engine.observe.fleet.manifest import FleetStatus, Manifest
+from engine.observe.telemetry.samples import (
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
     Observation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 from lab.bench.random_faults import BACKENDS, FIXABLE_FAULTS, NO_ACTION_FAULTS, FaultGenerator

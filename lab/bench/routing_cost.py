@@ -11,8 +11,6 @@ from collections.abc import Sequence
 from pathlib import Path
 from statistics import mean
 
-from engine.assistant.investigations.cases import BUNDLED_CASES, KnownIncident, read_cases
-from engine.assistant.investigations.measurement import measure_case, prepare_cases
 from engine.llm.chat import AssistantMessage, ToolCall, TurnReply
 from engine.llm.investigation.instructions import REPORT_TOOL
 from engine.llm.model import TokenUsage, short_name
@@ -26,6 +24,8 @@ from engine.llm.turn_request import (
     TurnRequest,
     TurnResponse,
 )
+from engine.reports.assistant.investigations.cases import BUNDLED_CASES, KnownIncident, read_cases
+from engine.reports.assistant.investigations.measurement import measure_case, prepare_cases
 from lab.bench.figure import Figure
 
 TOOLS = ("overview", "checks", "changes", "log_patterns", "logs", "timeline")

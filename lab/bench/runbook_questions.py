@@ -10,12 +10,12 @@ from time import process_time
 from typing import NamedTuple
 
 from engine.core.codec import Malformed
-from engine.incidents.runbooks.embedding_search import EmbeddingFinder
-from engine.incidents.runbooks.encoder import open_encoder
-from engine.incidents.runbooks.entry import RunbookQuery, SearchEntrySource, SearchMatch
-from engine.incidents.runbooks.keyword_search import RunbookSearch
-from engine.incidents.runbooks.markdown import parse_runbook
-from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry
+from engine.reports.incidents.runbooks.embedding_search import EmbeddingFinder
+from engine.reports.incidents.runbooks.encoder import open_encoder
+from engine.reports.incidents.runbooks.entry import RunbookQuery, SearchEntrySource, SearchMatch
+from engine.reports.incidents.runbooks.keyword_search import RunbookSearch
+from engine.reports.incidents.runbooks.markdown import parse_runbook
+from engine.reports.incidents.runbooks.search_index import SearchIndex, VersionedEntry
 from lab.bench.figure import Figure
 
 QUESTIONS = Path(__file__).resolve().parents[2] / "assets" / "runbook-questions.txt"

@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.core.codec import Malformed
-from engine.incidents.runbooks.entry import RunbookQuery, SearchEntrySource
-from engine.incidents.runbooks.keyword_search import RunbookSearch
-from engine.incidents.runbooks.markdown import parse_runbook
-from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry
+from engine.reports.incidents.runbooks.entry import RunbookQuery, SearchEntrySource
+from engine.reports.incidents.runbooks.keyword_search import RunbookSearch
+from engine.reports.incidents.runbooks.markdown import parse_runbook
+from engine.reports.incidents.runbooks.search_index import SearchIndex, VersionedEntry
 from lab.bench.figure import Figure
 
 TARGET_RECALL = 0.93

@@ -8,8 +8,8 @@ from pathlib import Path
 from statistics import median
 from time import process_time
 
-from engine.incidents.runbooks.entry import RunbookQuery, SearchEntry, SearchEntrySource
-from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry
+from engine.reports.incidents.runbooks.entry import RunbookQuery, SearchEntry, SearchEntrySource
+from engine.reports.incidents.runbooks.search_index import SearchIndex, VersionedEntry
 from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 

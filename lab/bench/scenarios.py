@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.agents.diagnosis.scope import causes_of
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.core.types import (
     AgentRole,
     InstanceId,
@@ -23,9 +23,9 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
-from engine.diagnosis.scope import causes_of
-from engine.telemetry.cadence import cadence_of
-from engine.telemetry.samples import (
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.observe.telemetry.cadence import cadence_of
+from engine.observe.telemetry.samples import (
     AlertObservation,
     HealthCheckResult,
     HealthObservation,
@@ -34,7 +34,7 @@ from engine.telemetry.samples import (
     Observation,
     ServiceMetricsObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.bench.simulated_shop import (
     RUNTIME_PARAMETERS,
     SHOP,

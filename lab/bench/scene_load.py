@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from engine.core.types import AgentId, AgentRole, AuthorId, TraceEvent
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import ScreenState
 from lab.bench.documentation_pictures import INCIDENTS, over_quiet_fleet

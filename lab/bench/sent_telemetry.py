@@ -17,18 +17,18 @@ from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import (
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 from opentelemetry.proto.metrics.v1.metrics_pb2 import AGGREGATION_TEMPORALITY_CUMULATIVE
 
-from engine.agents.detect import detection
-from engine.agents.detecting_window import create_window
-from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.agents.planning.detect import detection
+from engine.agents.planning.detecting_window import create_window
 from engine.core.types import ServiceName
-from engine.telemetry.adapters.raw_request import RawIngestRequest, read
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.telemetry.adapters.raw_request import RawIngestRequest, read
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.ingest import Ingest, Sinks
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 if TYPE_CHECKING:
-    from engine.telemetry.records import Record
+    from engine.observe.telemetry.records import Record
 
 
 AGENTS = 5

@@ -8,8 +8,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from engine.checks.reachability import PathProbe
-from engine.cli.join_client import JoinClient, JoinCredential
+from engine.cli.node.join_client import JoinClient, JoinCredential
 from engine.consensus.bus.nats import connect_to_bus
 from engine.consensus.cluster.node_status import (
     FREEZE_SUBJECT,
@@ -22,6 +21,11 @@ from engine.core.clock import SystemClock
 from engine.core.interfaces import Bus
 from engine.core.paths import DataPaths
 from engine.core.types import AuthorId
+from engine.observe.checks.reachability import PathProbe
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import ChecksObservation, Observation
+from engine.observe.topology.model import Connection, Host, Provenance, SystemMap
+from engine.observe.topology.peers import Announcement, Endpoint, is_exposed
 from engine.remediation.actuator.freeze_sync import PUBLISH_EVERY_S
 from engine.remediation.resources.bindings import Binding
 from engine.server.checks.peer_exchange import POLL_INTERVAL_S, REPEAT_AT_POLLS, REPEAT_EVERY_POLLS
@@ -36,10 +40,6 @@ from engine.server.nodes.reporter import NodeTelemetryReporter
 from engine.server.nodes.reports import KINDS
 from engine.stream.link import EngineUnavailable
 from engine.stream.saved_engines import SavedEngine
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.samples import ChecksObservation, Observation
-from engine.topology.model import Connection, Host, Provenance, SystemMap
-from engine.topology.peers import Announcement, Endpoint, is_exposed
 
 HOST = "node000"
 """The suffix of the names on the copied host. Each node replaces it with its own name."""

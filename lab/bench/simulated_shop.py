@@ -12,7 +12,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.types import InstanceId, RuntimeParameterKind, ServiceName, SignalKind
+from engine.observe.fleet.manifest import (
     FleetStatus,
     Manifest,
     ReleaseChange,
@@ -20,9 +21,8 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceStatus,
     read_manifest,
 )
-from engine.consensus.cluster.runtime_parameters import BlockingSession, RuntimeParameter
-from engine.core.types import InstanceId, RuntimeParameterKind, ServiceName, SignalKind
-from engine.telemetry.samples import (
+from engine.observe.fleet.runtime_parameters import BlockingSession, RuntimeParameter
+from engine.observe.telemetry.samples import (
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
@@ -32,7 +32,7 @@ from engine.telemetry.samples import (
     ServiceMetricsObservation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 SHOP = read_manifest(Path(__file__).parents[2] / "assets/fleets/shop.toml")
 START_MS = 1_800_000_000_000

@@ -11,8 +11,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from chaos.drill.environment import EnvironmentFailure
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.mapping.collectors import MapCollector
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.mapping.collectors import MapCollector
 from lab.bench.figure import Figure
 
 FEW, MANY = 10, 100

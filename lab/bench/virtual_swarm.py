@@ -6,11 +6,10 @@ which takes tens of milliseconds in production.
 
 from collections.abc import Callable, Iterator, Mapping
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
 from engine.consensus.cluster.action_catalogue import catalogue_digest
 from engine.consensus.cluster.certificate import certificate_digest
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, AgentMember, Genesis
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
@@ -31,7 +30,8 @@ from engine.core.types import (
     Submission,
     UndoStepExecuted,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 AGENTS: Mapping[AgentId, AgentRole] = {AgentId(AuthorId(f"{role}-1")): role for role in AgentRole}
 MAX_ROUNDS = 24

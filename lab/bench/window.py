@@ -13,7 +13,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from controlroom.window.session import Session
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from engine.stream.connection import StateReceived
 from engine.stream.frames import delta_frame, read_message
 from engine.stream.state import ScreenState

@@ -26,7 +26,7 @@ from controlroom.window.qt.pacer import FRAME_S, FramePacer
 from controlroom.window.qt.run import WindowOptions, freeze_gc, open_window
 from controlroom.window.qt.window import ControlRoomWindow
 from controlroom.window.transport import Mode
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from lab.bench.documentation_pictures import INCIDENTS
 
 WIDTH, HEIGHT = 1280, 720

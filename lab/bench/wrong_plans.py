@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.agents.fixes import repair_planning
-from engine.agents.fixes.processes import SHED_S
-from engine.agents.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
+from engine.agents.planning.fixes import repair_planning
+from engine.agents.planning.fixes.processes import SHED_S
+from engine.agents.planning.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
     FaultKind,
@@ -29,7 +29,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.bench.simulated_shop import SHOP, ServiceImpairment, SimulatedShop
 
 PLAN_TTL_MS = 30_000

@@ -13,7 +13,7 @@ from typing import BinaryIO, NamedTuple
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.parallel import parallel_map
+from engine.cli.common.parallel import parallel_map
 from engine.core.codec import Malformed
 from lab.evaluation.ablation import recorded, results
 from lab.evaluation.ablation.parts import AblationKind, AblationPart, parts_in
@@ -23,13 +23,13 @@ from lab.evaluation.ablation.trials import BaselineScores, Cases, run_baseline, 
 ROOT = Path(__file__).parents[2]
 RULE_SOURCES = (
     "engine/integrations/kubernetes/diagnosis",
-    "engine/analysis/diagnosis",
-    "engine/analysis/detection",
+    "engine/agents/analysis/diagnosis",
+    "engine/agents/analysis/detection",
     "engine/core/stats",
-    "engine/telemetry/known_causes.py",
-    "engine/telemetry/cause_patterns.py",
+    "engine/observe/telemetry/known_causes.py",
+    "engine/observe/telemetry/cause_patterns.py",
     "engine/integrations/*/log_patterns.py",
-    "engine/agents",
+    "engine/agents/planning",
 )
 """The source files and directories whose rules are tested."""
 CASES_MODULE = "tests.worth"

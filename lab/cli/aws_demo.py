@@ -6,8 +6,8 @@ import time
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.doctor import DEMO_PACKAGES
-from engine.cli.extras import ensure
+from engine.cli.common.extras import ensure
+from engine.cli.doctor.command import DEMO_PACKAGES
 
 SCENARIO = "ecs-missing-variable"
 STEP_S = 420

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from chaos.drill.environment import EnvironmentFailure
 from engine.cli import CommandError
-from engine.cli.doctor import DEMO_PACKAGES
-from engine.cli.extras import ensure
-from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
+from engine.cli.common.extras import ensure
+from engine.cli.doctor.command import DEMO_PACKAGES
 from engine.core.codec import Malformed
+from engine.observe.fleet.manifest import MAX_SERVICES
 from lab.bench import consensus, stream, under_attack
 from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure, table

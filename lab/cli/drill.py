@@ -28,9 +28,9 @@ from chaos.drill.run import (
 )
 from chaos.drill.save_recording import save_drill_recording
 from engine.cli import CommandError
-from engine.cli.component import swarm_size
-from engine.cli.doctor import DEMO_PACKAGES
-from engine.cli.extras import ensure
+from engine.cli.common.component import swarm_size
+from engine.cli.common.extras import ensure
+from engine.cli.doctor.command import DEMO_PACKAGES
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.codec import Malformed
 from engine.core.process.instance_lock import acquire_instance_lock

@@ -14,14 +14,14 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.cli import CommandError
-from engine.cli.parallel import parallel_map
-from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Objective
+from engine.cli.common.parallel import parallel_map
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
-from engine.incidents.postmortem.escaping import plain
-from engine.telemetry import recording as recordings
+from engine.observe.fleet.manifest import EXTERNAL_CALLER, Objective
+from engine.observe.telemetry import recording as recordings
+from engine.reports.incidents.postmortem.escaping import plain
 
 MAX_ONSETS_BYTES = 4 << 20
 """Size limit for the onsets file, enough for 50,000 recordings."""

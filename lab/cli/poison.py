@@ -16,13 +16,13 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.logging_setup import logging_to
-from engine.incidents.postmortem.escaping import plain
 from engine.llm.budget import LlmCostStore, cost_store_path
 from engine.llm.model import short_name
 from engine.llm.model_selection import create_model_clients, priced_models
 from engine.llm.request import LlmAnswer
 from engine.llm.router import LlmRouter
 from engine.llm.settings import LlmConfig, read_llm_config
+from engine.reports.incidents.postmortem.escaping import plain
 from lab.bench import poison
 from lab.bench.poison_texts import InjectionText, generate_injections
 

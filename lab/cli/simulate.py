@@ -12,10 +12,10 @@ from itertools import count, islice
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.parallel import parallel_map
+from engine.cli.common.parallel import parallel_map
 from engine.consensus.cluster.quorum import MAX_AGENTS, max_replicas_for, swarm_size_error
 from engine.core.installation import COMMAND
-from engine.incidents.message_trace import MessageTrace
+from engine.reports.incidents.message_trace import MessageTrace
 from lab.cli import model_check
 from lab.simulator.coverage import SimulationCoverage
 from lab.simulator.fault_simulation import RECOVERY_TICKS, SETTINGS, FaultSimulation

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from engine.core.installation import COMMAND
 from engine.core.quantities import pluralize
-from engine.incidents.postmortem.blocks import (
+from engine.reports.incidents.postmortem.blocks import (
     AttachmentsBlock,
     Block,
     ListBlock,

@@ -8,8 +8,8 @@ import msgspec
 from chaos.drill.experiment_files import ExperimentFile
 from chaos.drill.experiments import experiment_files_by_name, list_experiments
 from engine.core.io.files import replace_file
-from engine.incidents.postmortem import as_html, as_markdown
-from engine.incidents.postmortem.escaping import escape_markdown
+from engine.reports.incidents.postmortem import as_html, as_markdown
+from engine.reports.incidents.postmortem.escaping import escape_markdown
 from lab.comparison.comparison import ResponderComparison
 from lab.comparison.report import ComparisonReport
 from lab.comparison.resilience import Weights, read_weights, score_of

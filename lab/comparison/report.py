@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator
 
 from engine.core.quantities import pluralize
-from engine.incidents.postmortem.blocks import (
+from engine.reports.incidents.postmortem.blocks import (
     Block,
     CollapsibleBlock,
     Paragraph,
@@ -11,7 +11,7 @@ from engine.incidents.postmortem.blocks import (
     PlotLine,
     TableBlock,
 )
-from engine.incidents.postmortem.wording import join_with_and
+from engine.reports.incidents.postmortem.wording import join_with_and
 from lab.comparison.comparison import ResponderComparison
 from lab.comparison.detail import format_seconds, one_run, prevention, resilience
 from lab.comparison.figures import (

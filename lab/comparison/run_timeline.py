@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from chaos.drill.measurement import RunRecord
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.model import Postmortem
-from engine.incidents.postmortem.sections import certificate_file
-from engine.incidents.postmortem.timeline import format_authors
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.model import Postmortem
+from engine.reports.incidents.postmortem.sections import certificate_file
+from engine.reports.incidents.postmortem.timeline import format_authors
 from lab.comparison.run_store import RunTimelineStep
 
 _ACTION_PHRASES = {"restart-service": "restarted {}", "roll-back": "rolled back {}"}

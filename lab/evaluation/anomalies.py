@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from engine.analysis.detection.detector import AnomalyDetector
-from engine.telemetry.history import History
-from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.agents.analysis.detection.detector import AnomalyDetector
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording
 from lab.evaluation.method_types import DiagnosisAnswer, DiagnosisQuery, ReplayAlarm
 from lab.evaluation.own_detector import CHECK_EVERY_S
 

@@ -1,7 +1,7 @@
 """Diagnosis by five agents that each see a degraded copy of the recording. No I/O.
 
 Each agent loses a random, seeded fifth of the metric samples and receives the rest up to two steps
-late. Some also lack logs or spans. Their rankings are merged by ``engine.analysis.diagnosis.merging``.
+late. Some also lack logs or spans. Their rankings are merged by ``engine.agents.analysis.diagnosis.merging``.
 Optionally the first agent is Byzantine: it knows the merge rule and the other rankings, and names
 the service that damages the merged ranking most.
 """
@@ -10,11 +10,11 @@ import random
 from collections import deque
 from collections.abc import Sequence
 
-from engine.analysis.diagnosis.finding import confidence, find_root_cause
-from engine.analysis.diagnosis.merging import merge_rankings
-from engine.telemetry.history import History
-from engine.telemetry.recording import RecordedItem, TelemetryRecording
-from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from engine.agents.analysis.diagnosis.finding import confidence, find_root_cause
+from engine.agents.analysis.diagnosis.merging import merge_rankings
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.observe.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from lab.evaluation.method_types import (
     DiagnosisAnswer,
     DiagnosisQuery,

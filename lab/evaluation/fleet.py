@@ -1,29 +1,29 @@
 """Replay of a live fleet's recording through the agents' detection and diagnosis. No I/O.
 
 The records are converted back into an agent's sliding window of recent telemetry
-(``engine.telemetry.records_to_observations``) and evaluated once a second, as in an agent. A past
+(``engine.observe.telemetry.records_to_observations``) and evaluated once a second, as in an agent. A past
 incident thereby becomes a regression test for the code that handled it.
 """
 
-from engine.agents.detect.detection import anomalies, has_recovered, incident_subject
-from engine.agents.detect.opening import FURTHER_OPENS_AFTER_MS, SETTLE_MS
-from engine.agents.detecting_window import create_window
-from engine.consensus.cluster.fleet_manifest import (
+from engine.agents.diagnosis.scope import IncidentScope
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.diagnosis.timing import CONCLUSIVE_PERMILLE
+from engine.agents.planning.detect.detection import anomalies, has_recovered, incident_subject
+from engine.agents.planning.detect.opening import FURTHER_OPENS_AFTER_MS, SETTLE_MS
+from engine.agents.planning.detecting_window import create_window
+from engine.agents.symptoms.recovery import MIN_RECOVERY_MS
+from engine.core.types import ServiceName
+from engine.observe.fleet.manifest import (
     EXTERNAL_CALLER,
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
-from engine.core.types import ServiceName
-from engine.diagnosis.scope import IncidentScope
-from engine.diagnosis.service_ranking import rank
-from engine.diagnosis.timing import CONCLUSIVE_PERMILLE
-from engine.symptoms.recovery import MIN_RECOVERY_MS
-from engine.telemetry.cadence import cadence_of
-from engine.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.records_to_observations import RecordsToObservations, is_observation
+from engine.observe.telemetry.cadence import cadence_of
+from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.records_to_observations import RecordsToObservations, is_observation
 from lab.evaluation.method_types import DiagnosisAnswer, RankedService, ReplayAlarm
 
 CHECK_EVERY_MS = 1_000
@@ -96,7 +96,7 @@ class FleetDetector:
     def _look(self, now_ms: int) -> list[ReplayAlarm]:
         """Run detection, diagnosis and recovery checks once, and return any newly opened incident.
 
-        This follows ``engine.agents.planner`` but omits the steps that need other agents.
+        This follows ``engine.agents.planning.planner`` but omits the steps that need other agents.
         """
         for incident in list(self._open):
             if not incident.is_diagnosed:

@@ -16,8 +16,8 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
-from engine.telemetry.recording import TelemetryRecording
-from engine.telemetry.recording import read as read_recording
+from engine.observe.telemetry.recording import TelemetryRecording
+from engine.observe.telemetry.recording import read as read_recording
 
 MERGE_S = 300.0
 WINDOW_S, WINDOW_STEPS = 300.0, 3

@@ -5,9 +5,9 @@ from typing import Protocol, runtime_checkable
 
 import msgspec
 
-from engine.telemetry.context import ExternalPage
-from engine.telemetry.history import History
-from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.observe.telemetry.context import ExternalPage
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording
 
 
 class ReplayAlarm(msgspec.Struct, frozen=True):

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from functools import partial
 
-from engine.analysis.diagnosis.ranking import EQUAL_WEIGHTS
-from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.agents.analysis.diagnosis.ranking import EQUAL_WEIGHTS
+from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording
 from lab.evaluation.anomalies import AnomalyReporter, no_diagnosis
 from lab.evaluation.baselines import detectors, events, metrics
 from lab.evaluation.degraded_agents import MergedAgentDiagnosis

@@ -2,22 +2,22 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from engine.analysis.burn_rate import BurnRate
-from engine.analysis.detection.detector import METRIC_THRESHOLD_NATS as METRIC_THRESHOLD_NATS
-from engine.analysis.detection.detector import AnomalyDetector, DetectedAnomaly
-from engine.analysis.detection.incidents import IncidentGrouper
-from engine.analysis.diagnosis.culprit import blame
-from engine.analysis.diagnosis.evidence import EvidenceKind
-from engine.analysis.diagnosis.finding import find_root_cause
-from engine.analysis.diagnosis.onset import onset_s
-from engine.analysis.diagnosis.ranking import EVIDENCE_WEIGHTS
-from engine.consensus.cluster.fleet_manifest import Objective
+from engine.agents.analysis.burn_rate import BurnRate
+from engine.agents.analysis.detection.detector import METRIC_THRESHOLD_NATS as METRIC_THRESHOLD_NATS
+from engine.agents.analysis.detection.detector import AnomalyDetector, DetectedAnomaly
+from engine.agents.analysis.detection.incidents import IncidentGrouper
+from engine.agents.analysis.diagnosis.culprit import blame
+from engine.agents.analysis.diagnosis.evidence import EvidenceKind
+from engine.agents.analysis.diagnosis.finding import find_root_cause
+from engine.agents.analysis.diagnosis.onset import onset_s
+from engine.agents.analysis.diagnosis.ranking import EVIDENCE_WEIGHTS
 from engine.core.stats.anomaly_score import AnomalyScorer, PeakScoreFilter
 from engine.core.stats.time_to_limit import TimeToLimitForecaster
-from engine.telemetry.history import History
-from engine.telemetry.recording import RecordedItem, TelemetryRecording
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.records_to_observations import is_link_metric
+from engine.observe.fleet.manifest import Objective
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.records_to_observations import is_link_metric
 from lab.evaluation.fleet import FleetDetector
 from lab.evaluation.method_types import (
     DiagnosisAnswer,

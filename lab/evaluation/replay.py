@@ -9,9 +9,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from engine.telemetry.history import History
-from engine.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
-from engine.telemetry.records import MetricPoint
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
+from engine.observe.telemetry.records import MetricPoint
 from lab.evaluation.method_types import (
     DiagnosingDetector,
     DiagnosisAnswer,

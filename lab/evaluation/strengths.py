@@ -5,8 +5,8 @@ This allows the threshold to be chosen on other systems than the one that is sco
 
 from collections.abc import Mapping, Sequence
 
-from engine.analysis.detection.incidents import IncidentGrouper
-from engine.telemetry.recording import TelemetryRecording
+from engine.agents.analysis.detection.incidents import IncidentGrouper
+from engine.observe.telemetry.recording import TelemetryRecording
 from lab.evaluation.anomalies import MIN_STRENGTH
 from lab.evaluation.ground_truth import LabeledRecording, ReportedResult
 

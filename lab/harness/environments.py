@@ -16,7 +16,7 @@ from typing import NamedTuple, Protocol
 import platformdirs
 
 from engine.cli import CommandError
-from engine.host.as_user import SYSTEM_PATH
+from engine.observe.host.as_user import SYSTEM_PATH
 from lab.harness.fleets import CHECKOUT, Fleet
 from lab.harness.player import INIT_NAME
 

@@ -6,10 +6,10 @@ from functools import lru_cache
 from pathlib import Path
 
 from engine import VERSION
+from engine.agents.recording.file import SUFFIX, write_recording
+from engine.agents.recording.redaction import with_edited_texts
 from engine.core.codec import Malformed
-from engine.incidents.recording_export import RecordingSource
-from engine.recording.file import SUFFIX, write_recording
-from engine.recording.redaction import with_edited_texts
+from engine.reports.incidents.recording_export import RecordingSource
 from lab.harness.fleets import CHECKOUT, Scene
 from lab.harness.results import (
     Result,

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
+from engine.agents.recording.file import IncidentRecording, RecordedEntry
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
@@ -17,7 +18,6 @@ from engine.core.types import (
     Signed,
     Submission,
 )
-from engine.recording.file import IncidentRecording, RecordedEntry
 
 EntryListener = Callable[[LedgerEntry, Sequence[StateEvent], int], None]
 """A function that gets each entry, its events and its time."""

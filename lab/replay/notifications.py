@@ -6,26 +6,30 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport
+from engine.agents.recording.file import IncidentRecording
+from engine.agents.recording.inputs import Input
 from engine.config.loader import EngineSettings
 from engine.consensus.state_machine import StateEvent
 from engine.core.types import LedgerEntry
-from engine.incidents.postmortem.impact import incident_start_ms
-from engine.incidents.postmortem.listing import IncidentListBuilder
-from engine.incidents.state_history import StateHistory
-from engine.incidents.views.degraded_workloads import workload_warnings
-from engine.incidents.views.plan_details import ENGINE_HOST
-from engine.incidents.views.repeated_crashes import RepeatedCrashes
-from engine.incidents.views.state import Projection
-from engine.incidents.views.warnings import active_warnings
-from engine.notify.channel import Notification
-from engine.notify.delivery import DeliveryAction
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.json_payload import body_of
-from engine.notify.page_text import for_page
-from engine.notify.warnings import WarningGrouper
-from engine.recording.file import IncidentRecording
-from engine.recording.inputs import Input
+from engine.observe.checks.model import CheckReport
+from engine.observe.telemetry.cadence import cadence_of
+from engine.observe.telemetry.samples import ChangesObservation, ChecksObservation, Observation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.channel import Notification
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.json_payload import body_of
+from engine.outputs.notify.page_text import for_page
+from engine.outputs.notify.warnings import WarningGrouper
+from engine.outputs.summary.impact import ImpactTracker
+from engine.reports.incidents.postmortem.impact import incident_start_ms
+from engine.reports.incidents.postmortem.listing import IncidentListBuilder
+from engine.reports.incidents.state_history import StateHistory
+from engine.reports.incidents.views.degraded_workloads import workload_warnings
+from engine.reports.incidents.views.plan_details import ENGINE_HOST
+from engine.reports.incidents.views.repeated_crashes import RepeatedCrashes
+from engine.reports.incidents.views.state import Projection
+from engine.reports.incidents.views.warnings import active_warnings
 from engine.server.changes.change_intake import ChangeIntake
 from engine.server.changes.change_views import ChangeViews
 from engine.server.views.finding_texts import FindingTexts
@@ -33,10 +37,6 @@ from engine.server.views.notifier_client import situation_of
 from engine.server.views.screen_data import ScreenData
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import ScreenState
-from engine.summary.impact import ImpactTracker
-from engine.telemetry.cadence import cadence_of
-from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
-from engine.telemetry.sliding_window import SlidingWindow
 from lab.replay.ledger import VirtualLedger
 
 

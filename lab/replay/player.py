@@ -13,18 +13,24 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.agents.detecting_window import create_window
-from engine.agents.planner import AgentPlanner
-from engine.agents.planning_schedule import ATTENTION_MS, PlanningSchedule
-from engine.agents.stopwatch import Now
+from engine.agents.planning.detecting_window import create_window
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.planning_schedule import ATTENTION_MS, PlanningSchedule
+from engine.agents.planning.stopwatch import Now
+from engine.agents.recording.file import IncidentRecording
+from engine.agents.recording.inputs import (
+    EntryApplied,
+    Input,
+    InputsDropped,
+    RawRecord,
+    TelemetryReset,
+)
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.codec import Malformed
 from engine.core.types import AgentId, AuthorId, IncidentKey, LedgerEntry, Operation
-from engine.recording.file import IncidentRecording
-from engine.recording.inputs import EntryApplied, Input, InputsDropped, RawRecord, TelemetryReset
-from engine.summary.model import IncidentSummary
-from engine.telemetry.cadence import cadence_of
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.cadence import cadence_of
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.summary.model import IncidentSummary
 from lab.bench.virtual_swarm import InMemoryStatementLog
 from lab.replay.ledger import UncheckedKeys, VirtualLedger
 from lab.replay.notifications import ReplayedScreens, VirtualEngine

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from engine.notify.message import to_plain_line
+from engine.outputs.notify.message import to_plain_line
 from lab.replay.outcome import Outcome
 from lab.replay.suite import ReplayResult
 

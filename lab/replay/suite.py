@@ -5,10 +5,10 @@ from pathlib import Path
 
 import msgspec
 
+from engine.agents.recording.file import SUFFIX, read_recording
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import read_toml
-from engine.recording.file import SUFFIX, read_recording
 from lab.harness.fleets import CHECKOUT, FaultScene, QuietScene, Scene, fleet_names, load_fleet
 from lab.replay.outcome import Outcome
 from lab.replay.player import ScreenObserver, recorded_outcome, replay

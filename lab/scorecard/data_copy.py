@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
+from engine.agents.recording.journal import DIRECTORY as INPUTS
 from engine.core.paths import DataPaths
-from engine.recording.journal import DIRECTORY as INPUTS
 
 PATTERNS = (
     *("genesis.json", "fleet.toml", "policy.toml", "settings.toml"),

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 
-from engine.diagnosis.waits import SYMPTOM_ONLY_KINDS
+from engine.agents.diagnosis.waits import SYMPTOM_ONLY_KINDS
 from lab.harness.fleets import FaultScene
 from lab.scorecard.recording import NotificationRecord
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from engine.symptoms.finding_anomalies import OVERLOADED_HOST
+from engine.agents.symptoms.finding_anomalies import OVERLOADED_HOST
 from lab.harness.fleets import FaultScene, Scene
 from lab.harness.table import format_table
 from lab.scorecard.explanations import is_explained, is_misleading

@@ -22,7 +22,7 @@ from pathlib import Path
 
 from aiohttp import web
 
-from engine.cli.connect import FILE
+from engine.cli.connect.command import FILE
 from engine.core.net.certificates import own_certificate
 from engine.stream.connection import LinkEvent, ReconnectPending
 from engine.stream.state import ScreenState, TimelineEntry

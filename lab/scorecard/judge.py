@@ -7,8 +7,8 @@ from itertools import accumulate
 
 import msgspec
 
-from engine.consensus.cluster.finding_refs import MACHINE_SUBJECT
-from engine.symptoms.finding_anomalies import OVERLOADED_HOST
+from engine.agents.symptoms.finding_anomalies import OVERLOADED_HOST
+from engine.observe.fleet.finding_refs import MACHINE_SUBJECT
 from lab.harness.fleets import FaultScene, Scene
 from lab.scorecard.change_scores import ChangeScore, judge_change
 from lab.scorecard.explanations import explained_at, is_explained, is_misleading

@@ -6,11 +6,11 @@ from collections.abc import Iterable, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import FINDING_EXPLANATIONS
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES, IncidentStatus
 from engine.core.types import OutcomeKind
 from engine.core.types.changes import ChangeVerdict
-from engine.notify.engine_status import StatedCause
+from engine.observe.fleet.findings import FINDING_EXPLANATIONS
+from engine.outputs.notify.engine_status import StatedCause
 from engine.stream.state import UNVERIFIED_STATUS, IncidentRow, TimelineEntry
 from lab.scorecard.recording import (
     ActionRecord,

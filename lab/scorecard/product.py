@@ -16,10 +16,10 @@ import msgspec
 import tomlkit
 from aiohttp import web
 
-from engine.cli.connect import FILE
-from engine.cli.instance_config import data_dir_for
+from engine.cli.common.instance_config import data_dir_for
+from engine.cli.connect.command import FILE
 from engine.core.types import CommandId, IncidentClosedManually, IncidentKey, ManualResolution
-from engine.incidents.views.status_report import fleet_status
+from engine.reports.incidents.views.status_report import fleet_status
 from engine.stream.commands import DisplayedPlan
 from engine.stream.connection import EventsReceived, LinkEvent, StateReceived
 from engine.stream.link import NotConnected, StreamSubscription

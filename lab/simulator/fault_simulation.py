@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.epoch_config import amendments_of, claim
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
-from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import DRILL_RULES, Limits, PlanLifetimes
 from engine.consensus.effects import Receive, Tick
@@ -41,6 +40,7 @@ from engine.core.types import (
     ServiceDiscovered,
     ServiceName,
 )
+from engine.observe.fleet.manifest import ServiceSpec
 from lab.simulator.adversary import FRAMING, TWO_ANSWERS
 from lab.simulator.cluster import TICK_MS, SimulatedCluster
 from lab.simulator.fleet import SimulatorFleet

@@ -4,12 +4,6 @@ import hashlib
 from functools import lru_cache
 
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
-from engine.consensus.cluster.fleet_manifest import (
-    CallSpec,
-    Manifest,
-    Objective,
-    ServiceSpec,
-)
 from engine.consensus.cluster.genesis import ACTUATOR, AgentMember, Genesis
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.committee import Committee
@@ -31,6 +25,12 @@ from engine.core.types import (
     ServiceName,
     Signed,
     Submission,
+)
+from engine.observe.fleet.manifest import (
+    CallSpec,
+    Manifest,
+    Objective,
+    ServiceSpec,
 )
 
 OPERATOR = AuthorId("operator")

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.operator_client import OperatorClient
+from engine.cli.common.operator_client import OperatorClient
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.operator_requests import SwitchReleaseRequest
 from engine.core.codec import Malformed
@@ -14,7 +14,7 @@ from engine.core.signing import KeyFileError
 from engine.core.types import InstanceId, RestartService, ServiceName
 from engine.integrations.supervisord import change as supervisord
 from engine.integrations.supervisord.binding import Supervisord
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import describe_action, on_this_machine
 from engine.server.agent.agent_replacement import MAIN
 from lab.harness import shell

@@ -9,7 +9,7 @@ from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, StateEvent
 from engine.core.types import IncidentDiagnosed, IncidentKey, OutcomeKind, Repair, StepExecuted
-from engine.incidents.postmortem.wording import describe_past_action
+from engine.reports.incidents.postmortem.wording import describe_past_action
 
 
 class RecordedAction(msgspec.Struct, frozen=True):

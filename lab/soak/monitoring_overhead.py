@@ -12,8 +12,8 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.core.paths import DataPaths
-from engine.host.procfs import read_process_stat, ticks_per_second
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.host.procfs import read_process_stat, ticks_per_second
+from engine.observe.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.sources import read_service_state
 from lab.harness import shell

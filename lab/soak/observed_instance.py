@@ -8,15 +8,15 @@ from pathlib import Path
 
 from chaos.drill.observation import EngineStateFollower
 from engine.cli import CommandError
-from engine.cli.operator_client import OperatorClient
-from engine.cli.submit import submit_and_wait
-from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.cli.common.operator_client import OperatorClient
+from engine.cli.common.submit import submit_and_wait
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.supervisor import ProcessState, read_states
 from engine.core.signing import KeyFileError
 from engine.core.types import CommandId, IncidentClosedManually, IncidentKey, ManualResolution
-from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
+from engine.observe.fleet.manifest import Manifest
+from engine.reports.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.stream.local_instances import live_instances
 from engine.stream.state import Health
 from lab.bench.idle_cost import cpu_seconds

@@ -8,13 +8,13 @@ from typing import Annotated
 import msgspec
 
 from engine.config.loader import EngineSettings
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import parse_toml
 from engine.core.types import RuntimeParameterKind
 from engine.migrations.settings import AliasedToml
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.adapters.synthetic_probe import entry_service
 from engine.remediation.resources.bindings import on_this_machine
-from engine.telemetry.adapters.synthetic_probe import entry_service
 
 _NAME = r"^[a-z0-9][a-z0-9_-]{0,39}\Z"
 Name = Annotated[str, msgspec.Meta(pattern=_NAME)]

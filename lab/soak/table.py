@@ -6,7 +6,7 @@ from statistics import median
 import msgspec
 
 from engine.core.quantities import format_time_span, pluralize
-from engine.incidents.postmortem.wording import join_with_and
+from engine.reports.incidents.postmortem.wording import join_with_and
 from lab.harness.table import format_table
 from lab.soak.scoring import SoakOutcome, SoakVerdict
 

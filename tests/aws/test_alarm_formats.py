@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.adapters.cloudwatch import alarm_in
-from engine.telemetry.records import AlertRecord
+from engine.observe.telemetry.adapters.cloudwatch import alarm_in
+from engine.observe.telemetry.records import AlertRecord
 from infra.functions.alarm_formats import InvalidAlarmPayload, parse_alarms
 
 NOON, LATER = datetime(2026, 1, 31, 12, tzinfo=UTC), datetime(2026, 1, 31, 12, 5, tzinfo=UTC)

@@ -12,7 +12,6 @@ import msgspec
 import pytest
 from botocore.stub import Stubber
 
-from engine.assistant.mcp_tools.toolbox import open_toolbox
 from engine.llm.harness_turns import HarnessTarget
 from engine.llm.settings import (
     GUARDRAIL,
@@ -21,6 +20,7 @@ from engine.llm.settings import (
     LlmConfig,
     with_deployment_defaults,
 )
+from engine.reports.assistant.mcp_tools.toolbox import open_toolbox
 from infra.app import synthesise
 from infra.deploy.formatting import cost_lines
 from infra.deploy.hazards import cost_of, ineffective_settings

@@ -14,7 +14,7 @@ from engine.config.loader import read_settings
 from engine.integrations.aws.definition_copies import register_call, tag_call
 from engine.integrations.aws.model import MANAGED_TAG
 from engine.integrations.aws.operations import FIXES, READS
-from engine.integrations.aws.rights import launch_statements, packed_policies
+from engine.integrations.aws.permissions import launch_statements, packed_policies
 from engine.integrations.aws.survey import Surveyor
 from infra.account_facts import AccountFacts
 from infra.app import synthesise

@@ -78,7 +78,7 @@ def callers() -> dict[str, frozenset[str]]:
         name, text = str(path.relative_to(REPOSITORY)), path.read_text()
         if name.startswith("engine/cli/") or name in (
             "engine/server/engine.py",
-            "engine/integrations/aws/dependent_rights.py",
+            "engine/integrations/aws/dependent_permissions.py",
         ):
             continue
         if "engine.core.aws.clients" in text or "boto3" in text:

@@ -14,10 +14,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckUnavailableError
-from engine.checks.datastores.read.credentials import configured_password
-from engine.cli.doctor_settings import examine_secrets
-from engine.cli.finding import DoctorStatus
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.settings import examine_secrets
 from engine.config.loader import EngineSettings
 from engine.core.aws import secret_store
 from engine.core.aws.secret_store import AWS_SECRETS
@@ -28,17 +26,19 @@ from engine.core.paths import DataPaths
 from engine.core.redaction import redact_output
 from engine.llm.credentials import read_key
 from engine.migrations.settings import AliasedToml
-from engine.notify.channel import DeliveryError
-from engine.notify.channel_check import sample_notifications
-from engine.notify.channels.sns import SnsChannel, render_sns_message
-from engine.notify.delivery import DeliveryMode
-from engine.notify.engine_socket import NotifierConnection
-from engine.notify.engine_status import EngineStatusReport, NotificationField
-from engine.notify.settings import TEST_VARIABLE, NotifierProcessConfig
+from engine.observe.checks.collector import CheckUnavailableError
+from engine.observe.checks.datastores.read.credentials import configured_password
+from engine.observe.telemetry.adapters.intake import Intake
+from engine.observe.telemetry.adapters.listener import serve_ingest
+from engine.outputs.notify.channel import DeliveryError
+from engine.outputs.notify.channel_check import sample_notifications
+from engine.outputs.notify.channels.sns import SnsChannel, render_sns_message
+from engine.outputs.notify.delivery import DeliveryMode
+from engine.outputs.notify.engine_socket import NotifierConnection
+from engine.outputs.notify.engine_status import EngineStatusReport, NotificationField
+from engine.outputs.notify.settings import TEST_VARIABLE, NotifierProcessConfig
 from engine.server.notifier.notifier_process import write_notifier_config
 from engine.server.telemetry.ingest_token import ingest_token
-from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.listener import serve_ingest
 from infra.localaws import LocalAws, RunningEmulator
 from infra.secret_access import secret_problems, secret_statements
 from tests.receivers import discord, telegram

@@ -15,7 +15,7 @@ from unittest.mock import patch
 
 import pytest
 
-from engine.cli.engine_state import connected_link
+from engine.cli.common.engine_state import connected_link
 from engine.config.discovery.settings_text import with_alias
 from engine.core.process.socket_file import call_socket
 from engine.stream.link import StreamSubscription

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_aws import examine_aws_rights
-from engine.cli.engine_state import connected_link
-from engine.cli.finding import DoctorStatus
+from engine.cli.common.engine_state import connected_link
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.aws import examine_aws_rights
 from engine.config.loader import read_settings
 from engine.stream.commands import DisplayedPlan
 from engine.stream.remote import find_remote_engine

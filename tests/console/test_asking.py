@@ -6,7 +6,7 @@ from datetime import UTC
 from pathlib import Path
 
 from controlroom.console.app import ConsoleApp
-from engine.assistant.ask.flow import generate_answers
+from engine.reports.assistant.ask.flow import generate_answers
 from tests import incident_states
 from tests.console.test_console import Stage, press, whole_screen
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from controlroom.console.app import ConsoleApp
 from controlroom.console.replay_screen import PastScreen
 from controlroom.shared.playback import Playback
-from engine.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.history import IncidentHistory
 from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import ScreenState
 from tests import incident_states

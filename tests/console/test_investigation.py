@@ -4,7 +4,7 @@ from datetime import UTC
 from pathlib import Path
 
 from controlroom.console.app import ConsoleApp
-from engine.incidents.opinions.wording import opinion_of
+from engine.reports.incidents.opinions.wording import opinion_of
 from tests.console.briefed_states import waiting
 from tests.console.test_console import Stage, press
 from tests.console.test_incident_view import with_brief, words

@@ -21,7 +21,7 @@ SOURCES = (
     "infra/cli",
     "infra/target.py",
     "infra/secret_access.py",
-    "engine/integrations/aws/dependent_rights.py",
+    "engine/integrations/aws/dependent_permissions.py",
 )
 NAMED_OTHERWISE = {
     "lambda:Invoke": "lambda:InvokeFunction",

@@ -4,7 +4,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import (
@@ -15,6 +14,7 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
+from engine.observe.fleet.manifest import ServiceStatus
 from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.actuator.parameter_executor import ParameterExecutor
 from engine.remediation.resources.bindings import LocalBinding

@@ -29,8 +29,8 @@ release = "1"
 resource = { type = "systemd", unit = "web.service" }
 """
 INSTALL = (
-    "from pathlib import Path; from engine.cli.install_systemd import install_units;"
-    "from engine.cli.prompts import TerminalPrompter;"
+    "from pathlib import Path; from engine.cli.install.systemd import install_units;"
+    "from engine.cli.common.prompts import TerminalPrompter;"
     f"raise SystemExit(install_units(Path('{CONFIG}'), TerminalPrompter(take_defaults=True)))"
 )
 SYSTEM_CALLS = """

@@ -13,7 +13,7 @@ import msgspec
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import list_services, local_platforms
 from engine.config.discovery.targets import read_states, service_target
-from engine.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.discovery_options import DiscoveryOptions
 from tests.replayed import replayed
 
 COMMAND = ("env", "-C", str(Path(__file__).parents[2]), sys.executable, "-m", __spec__.name)

@@ -19,14 +19,14 @@ from chaos.fleet.fault_requests import (
 )
 from chaos.fleet.load import LoadSecond
 from chaos.fleet.order_integrity import OrderIntegrity
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.paths import DataPaths
+from engine.core.types import InstanceId
+from engine.observe.fleet.manifest import (
     Endpoints,
     FleetStatus,
     ServiceStatus,
     read_endpoints,
 )
-from engine.core.paths import DataPaths
-from engine.core.types import InstanceId
 from tests.fleet.shop_executor import FleetExecutor
 from tests.processes import descendants
 from tests.until import Patience

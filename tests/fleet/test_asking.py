@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.codec import Malformed
-from engine.notify.ask_subprocess import AskRunner
+from engine.outputs.notify.ask_subprocess import AskRunner
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 pytestmark = pytest.mark.fleet

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor import examine
-from engine.cli.finding import DoctorStatus
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.command import examine
 from engine.core.process import server_binaries
 
 REPOSITORY = Path(__file__).resolve().parents[2]

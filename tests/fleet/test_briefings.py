@@ -12,8 +12,6 @@ import aiohttp
 import pytest
 
 import main
-from engine.assistant.ask import external_context
-from engine.assistant.ask.flow import generate_answers
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.llm.budget import LlmCostStore
@@ -21,6 +19,8 @@ from engine.llm.model_selection import create_model_clients, priced_models
 from engine.llm.request_socket import serve_requests
 from engine.llm.router import LlmRouter
 from engine.llm.settings import LlmBudget, LlmConfig
+from engine.reports.assistant.ask import external_context
+from engine.reports.assistant.ask.flow import generate_answers
 from tests.cluster_harness import SHOP
 from tests.model_server import EVIDENCE, ModelServer, answer, open_model_server
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.notify.self_monitoring import NO_ENGINE, NO_QUORUM
+from engine.outputs.notify.self_monitoring import NO_ENGINE, NO_QUORUM
 from engine.server.notifier.engine_watch import NO_PIDS
 from tests.fleet.installation import DATA, HOME, NEEDS, UNIT, WITHIN_S, Installation, installation
 from tests.fleet.namespaces import CGROUPS, processes_of, unified_cgroup_of

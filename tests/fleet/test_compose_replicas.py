@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
-from engine.consensus.cluster.replica_status import ReplicaHealth
 from engine.core.clock import SystemClock
 from engine.core.types import DrainReplica, OutcomeKind, RestartReplica, ServiceName
 from engine.integrations.docker.binding import Compose
 from engine.integrations.docker.read import containers_of
 from engine.integrations.docker.replicas import DRAINED_REMINDER_MS, findings
+from engine.observe.fleet.findings import OrchestratorFindingKind
+from engine.observe.fleet.replica_status import ReplicaHealth
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.replicas import (
     DrainReplicaHandler,

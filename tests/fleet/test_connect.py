@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.operator_client import OperatorClient
-from engine.cli.submit import submit_and_wait
+from engine.cli.common.operator_client import OperatorClient
+from engine.cli.common.submit import submit_and_wait
 from engine.config.loader import read_settings
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.ledger.replay import Replay
@@ -22,7 +22,7 @@ from engine.consensus.state_machine import (
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import CommandId, PlanApproved
-from engine.incidents.replay import read_bootstrap_files, read_stamped
+from engine.reports.incidents.replay import read_bootstrap_files, read_stamped
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.connected_fleet import PASSWORD, ConnectedFleet
 

@@ -15,14 +15,19 @@ import pytest
 from chaos.faults.fault import KillService
 from chaos.fleet.collector import Collector
 from chaos.fleet.fault_requests import FaultSocketClient, InjectFault, UndoFault
-from engine.agents.detect.detection import WARM_UP_MS, anomalies, has_recovered, incident_subject
-from engine.agents.fixes.repair_planning import plan
-from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints, read_manifest
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.detect.detection import (
+    WARM_UP_MS,
+    anomalies,
+    has_recovered,
+    incident_subject,
+)
+from engine.agents.planning.fixes.repair_planning import plan
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import FaultKind, RestartService
-from engine.diagnosis.service_ranking import rank
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import Manifest, read_endpoints, read_manifest
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 FLEET = Path(__file__).parents[2] / "assets/fleets/shop.toml"
 UP_WITHIN_S = 60.0

@@ -15,19 +15,19 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.observer import Part
-from engine.changes.undo_risks import undo_risks
-from engine.checks.collector import CheckContext
-from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.types import ChangeKind, Policy
 from engine.integrations.docker import recreate, writable_layer
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.images import KEPT_IMAGES, KEPT_REPOSITORY, copy_name
 from engine.integrations.docker.observer import ContainerObserver
 from engine.integrations.docker.restorer import ContainerRestorer
-from engine.platforms.action_context import ActionContext
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.observer import Part
+from engine.observe.changes.undo_risks import undo_risks
+from engine.observe.checks.collector import CheckContext
+from engine.observe.fleet.manifest import ServiceSpec
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.server.delivery.change_delivery import ChangeSender
 from tests.cluster_harness import MANIFEST
 from tests.fleet.docker_machine import (

@@ -15,13 +15,13 @@ from engine.integrations.docker import api, client, definition, walk
 from engine.integrations.docker.binding import Docker
 from engine.integrations.docker.read import list_containers
 from engine.integrations.docker.state import PS_FORMAT
-from engine.platforms import tools
-from engine.platforms.definitions import Definition
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms import tools
+from engine.observe.platforms.definitions import Definition
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.topology.proxy.containers import read_containers
+from engine.observe.walk.container_services import with_records
+from engine.observe.walk.model import WalkedService
 from engine.remediation.resources.sources import polling_groups, read_service_state
-from engine.topology.proxy.containers import read_containers
-from engine.walk.container_services import with_records
-from engine.walk.model import WalkedService
 from tests.fleet import replayed_discovery
 from tests.fleet.docker_machine import DockerMachine, docker_machine, needs_docker
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness

@@ -6,11 +6,6 @@ from contextlib import closing
 
 import pytest
 
-from engine.changes.model import JudgedChange
-from engine.changes.runner import ChangeRecorder
-from engine.changes.settings import ChangesConfig
-from engine.changes.store.stored_tracker import StoredTracker
-from engine.checks.collector import ServiceTarget
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import ActionHold
@@ -19,11 +14,16 @@ from engine.core.types import OutcomeKind, RevertChange
 from engine.integrations.docker import replicas, restorer
 from engine.integrations.docker.binding import Compose
 from engine.integrations.docker.observer import ContainerObserver
+from engine.observe.changes.model import JudgedChange
+from engine.observe.changes.runner import ChangeRecorder
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.store.stored_tracker import StoredTracker
+from engine.observe.checks.collector import ServiceTarget
+from engine.outputs.summary.change_text import shown_change, undo_reminders
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
-from engine.summary.change_text import shown_change, undo_reminders
 from tests.fleet import test_docker_changes as changes
 from tests.fleet.docker_machine import compose_tool
 

@@ -11,7 +11,7 @@ import pytest
 from chaos.drill.fault_client import FaultRunnerClient, FaultRunnerFailed
 from chaos.faults.fault import KillService
 from chaos.fleet.fault_requests import FleetStateQuery
-from engine.consensus.cluster.fleet_manifest import ServiceStatus
+from engine.observe.fleet.manifest import ServiceStatus
 from tests.fleet.shop import RunningShop, eventually
 from tests.processes import alive, descendants
 

@@ -16,7 +16,7 @@ import msgspec
 import pytest
 
 from chaos.drill.measurement import RunRecord
-from engine.cli.verify import VerificationFailed, verify
+from engine.cli.admin.verify import VerificationFailed, verify
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.commit_certificate import Seal

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from engine.platforms.health_checks import is_health_path
+from engine.observe.platforms.health_checks import is_health_path
 from tests.fleet.commands import ROOT
 from tests.fleet.namespaces import needs_namespaces
 from tests.programs import MACHINE_PATH

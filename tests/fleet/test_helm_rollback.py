@@ -8,21 +8,21 @@ from contextlib import closing
 
 import pytest
 
-from engine.changes.settings import ChangesConfig
-from engine.changes.store.stored_tracker import StoredTracker
-from engine.checks.collector import CheckContext
 from engine.core.redaction import redact_configuration
 from engine.core.types import InstanceId, RollBack, RuntimeParameterKind, SetParameter
 from engine.integrations.kubernetes import change
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.changes.observer import NamespaceObserver
 from engine.integrations.kubernetes.changes.restorer import HelmRestorer
+from engine.integrations.kubernetes.permissions import role_for
 from engine.integrations.kubernetes.read import WorkloadReader
-from engine.integrations.kubernetes.rights import role_for
 from engine.integrations.kubernetes.versions import listed_versions
-from engine.platforms.action_context import ActionContext
-from engine.platforms.permission import ACCOUNT
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.store.stored_tracker import StoredTracker
+from engine.observe.checks.collector import CheckContext
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.permission import ACCOUNT
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore.differences import parts_to_restore, unrestored_names
 from tests import gitops_objects as gitops
 from tests.fleet.api_server import PROGRAMS, running_api_server

@@ -14,9 +14,8 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from engine.cli.doctor_settings import examine_settings
-from engine.cli.finding import DoctorStatus
-from engine.consensus.cluster.fleet_manifest import ServiceStatus
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.settings import examine_settings
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.io.files import repoint_link
@@ -30,6 +29,7 @@ from engine.core.types import (
 )
 from engine.integrations.command.binding import CommandBinding
 from engine.integrations.supervisord.binding import Supervisord
+from engine.observe.fleet.manifest import ServiceStatus
 from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.resources.bindings import LocalBinding

@@ -14,11 +14,15 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_serv
 from engine.core.clock import SystemClock
 from engine.core.net.access import ListenConfig
 from engine.core.net.token import load_or_create_token
-from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.listener import serve_ingest
-from engine.telemetry.adapters.prometheus_api import PrometheusConfig, PrometheusQueries, Query
-from engine.telemetry.prometheus import TextReader
-from engine.telemetry.records import AlertRecord, MetricKind, MetricPoint
+from engine.observe.telemetry.adapters.intake import Intake
+from engine.observe.telemetry.adapters.listener import serve_ingest
+from engine.observe.telemetry.adapters.prometheus_api import (
+    PrometheusConfig,
+    PrometheusQueries,
+    Query,
+)
+from engine.observe.telemetry.prometheus import TextReader
+from engine.observe.telemetry.records import AlertRecord, MetricKind, MetricPoint
 from tests.until import until
 
 pytestmark = pytest.mark.fleet

@@ -12,9 +12,9 @@ import pytest
 from mcp import Client, StdioServerParameters
 from mcp.client.stdio import stdio_client
 
-from engine.assistant.mcp_tools.investigation import TOOLS
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
+from engine.reports.assistant.mcp_tools.investigation import TOOLS
 from tests.fleet.kubernetes_double import Cluster, serving
 from tests.fleet.test_ingest_endpoints import _free_port, _prometheus
 from tests.unit.incidents.mcp_tools.live_shop import live_tools

@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 import structlog
 
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import (
     OutcomeKind,
     RestartService,
@@ -20,7 +19,8 @@ from engine.core.types import (
 from engine.integrations.kubernetes import change as kubernetes
 from engine.integrations.kubernetes import read
 from engine.integrations.kubernetes.binding import Kubernetes
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.sources import read_service_state
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 from tests.fleet.kubernetes_double import Cluster, serving

@@ -10,8 +10,6 @@ import pytest
 
 from engine.config import workload_changes
 from engine.config.loader import EngineSettings, binding_digest, prepare, with_bindings
-from engine.consensus.cluster.findings import OrchestratorFinding
-from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec, read_manifest
 from engine.consensus.cluster.watched_workloads import WorkloadAmendments, with_workloads
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
@@ -27,12 +25,14 @@ from engine.integrations.kubernetes.watch.namespace import (
     namespace_cache,
 )
 from engine.integrations.kubernetes.watch.pod_logs import pod_log_opener
-from engine.platforms.observed_state import ObservedState
+from engine.observe.fleet.findings import OrchestratorFinding
+from engine.observe.fleet.manifest import Manifest, Objective, ServiceSpec, read_manifest
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.topology.model import Service, SystemMap
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.server.actuator.executors import open_executor
 from engine.server.delivery.change_delivery import ChangeSender
 from engine.server.discovery import workload_discovery
-from engine.topology.model import Service, SystemMap
 from tests.fleet.executor_harness import open_harness
 from tests.fleet.kubernetes_double import Cluster, serving
 from tests.until import until

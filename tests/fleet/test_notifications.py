@@ -18,8 +18,8 @@ from engine.core.process.instance_lock import lock_holder_pid
 from engine.core.process.scheduler import IDLE_TICK_S
 from engine.core.process.socket_file import call_socket
 from engine.core.process.supervisor import read_states
-from engine.notify.self_monitoring import DEAD_MAN_MS, NO_ENGINE
-from engine.platforms.status_protocol import FOLLOW_REQUEST
+from engine.observe.platforms.status_protocol import FOLLOW_REQUEST
+from engine.outputs.notify.self_monitoring import DEAD_MAN_MS, NO_ENGINE
 from tests.fleet.commands import command, environment
 from tests.receivers.office import Office, open_office
 from tests.until import until

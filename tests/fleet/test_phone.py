@@ -16,7 +16,7 @@ import pytest
 from playwright.async_api import Page
 
 from engine.core.paths import DataPaths
-from engine.web.address import web_address
+from engine.outputs.web.address import web_address
 from tests.browser import (
     needs_chromium,
     new_phone,

@@ -13,7 +13,7 @@ import pytest
 from mcp import Client, StdioServerParameters
 from mcp.client.stdio import stdio_client
 
-from engine.web.address import web_address
+from engine.outputs.web.address import web_address
 from tests.fleet.commands import command, environment
 from tests.fleet.test_notifications import HABIT_S, ask
 from tests.fleet.test_phone import SETTINGS, Site

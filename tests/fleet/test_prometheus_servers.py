@@ -13,23 +13,23 @@ from typing import NamedTuple
 
 import pytest
 
-from engine.backtest import prometheus_client
-from engine.backtest.query_plan import TimeChunk
-from engine.backtest.response_cache import PrometheusResponseCache
-from engine.backtest.responses import build_sample_grid
-from engine.checks.collector import CheckContext
-from engine.checks.model import FindingSeverity
 from engine.config.loader import manifest_of, prepare, settings_of
 from engine.core.paths import DataPaths
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.telemetry.adapters.intake import Intake
+from engine.observe.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
+from engine.observe.telemetry.adapters.prometheus_discovered import DiscoveredMetrics
+from engine.observe.telemetry.adapters.prometheus_settings import PrometheusConfig
+from engine.observe.telemetry.samples import ChecksObservation
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.reports.backtest import prometheus_client
+from engine.reports.backtest.query_plan import TimeChunk
+from engine.reports.backtest.response_cache import PrometheusResponseCache
+from engine.reports.backtest.responses import build_sample_grid
 from engine.server.actuator.executors import open_executor
 from engine.server.checks.exporter_checks import ExporterCollector, exporter_collectors
 from engine.server.telemetry.live_telemetry import LiveTelemetrySources
-from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
-from engine.telemetry.adapters.prometheus_discovered import DiscoveredMetrics
-from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
-from engine.telemetry.samples import ChecksObservation
-from engine.telemetry.service_names import ServiceNames
 from tests.fleet import mixed_history as shop
 from tests.programs import require
 from tests.until import until

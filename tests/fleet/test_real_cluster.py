@@ -16,9 +16,9 @@ from engine.core.clock import SystemClock
 from engine.core.types import OutcomeKind
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.logs import follow
-from engine.integrations.kubernetes.rights import role_for
-from engine.platforms.permission import ACCOUNT
-from engine.telemetry.log_commands import CommandLog
+from engine.integrations.kubernetes.permissions import role_for
+from engine.observe.platforms.permission import ACCOUNT
+from engine.observe.telemetry.log_commands import CommandLog
 from tests.fleet import cluster as clusters
 from tests.fleet.cluster import Cluster, container, readiness, running_cluster, workload
 from tests.fleet.cluster_shop import ClusterShop, api

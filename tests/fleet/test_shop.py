@@ -37,14 +37,14 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
-from engine.telemetry.span_intake import serve_span_intake
+from engine.observe.telemetry.span_intake import serve_span_intake
 from tests.fleet.shop import ROOT, UP_WITHIN_S, RunningShop, eventually
 from tests.fleet.shop_executor import FleetExecutor
 from tests.processes import alive
 from tests.unit.chaos.drilled import BAD_RELEASES
 
 if TYPE_CHECKING:
-    from engine.telemetry.records import TraceSpan
+    from engine.observe.telemetry.records import TraceSpan
 
 pytestmark = pytest.mark.fleet
 

@@ -10,10 +10,6 @@ from chaos.faults.fault import DeployRelease, HoldLock, KillService, LoadConfigu
 from chaos.fleet.fault_requests import InjectFault, SetResponder
 from chaos.fleet.release_directories import release_link
 from chaos.fleet.supervisor_socket import starts_log
-from engine.changes.model import ChangeReport
-from engine.checks.datastores.locks import BLOCKED
-from engine.checks.model import CheckFinding, FindingSeverity
-from engine.consensus.cluster.finding_refs import ledger_finding
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey, Executor
 from engine.core.types import (
@@ -29,10 +25,14 @@ from engine.core.types import (
     SetParameter,
     StopQuery,
 )
+from engine.observe.changes.model import ChangeReport
+from engine.observe.checks.datastores.locks import BLOCKED
+from engine.observe.checks.model import CheckFinding, FindingSeverity
+from engine.observe.fleet.finding_refs import ledger_finding
+from engine.observe.telemetry.samples import ChangesObservation, Observation
 from engine.server.actuator.executors import open_executor
 from engine.server.delivery.change_socket import follow_changes
 from engine.server.delivery.check_socket import read_report
-from engine.telemetry.samples import ChangesObservation, Observation
 from tests.fleet.shop import RunningShop, eventually
 from tests.fleet.test_runtime_parameters import outcome, present, put_in
 from tests.single_reads import fetch_status

@@ -14,11 +14,11 @@ from engine.core.lifecycle import OrchestratorPhase, ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
 from engine.integrations.systemd import client, read, walk
 from engine.integrations.systemd.binding import Systemd
-from engine.integrations.systemd.rights import polkit_rule
-from engine.platforms import event_stream, tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.integrations.systemd.permissions import polkit_rule
+from engine.observe.platforms import event_stream, tools
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.walk.model import WalkedService
 from engine.remediation.resources.sources import polling_groups, read_service_state
-from engine.walk.model import WalkedService
 from tests.fleet import replayed_discovery
 from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 from tests.fleet.systemd_machine import SystemdMachine, needs_systemd, systemd_machine
@@ -251,7 +251,7 @@ async def test_where_systemd_refuses_sudo_may_allow_it(
     sudo.write_text(SUDO.format(unit=WEB, tools=machine.tools))
     sudo.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
-    monkeypatch.setattr("engine.host.identity.own_uid", lambda: 1)
+    monkeypatch.setattr("engine.observe.host.identity.own_uid", lambda: 1)
     with open_harness(tmp_path, {"web": Systemd(WEB)}) as harness:
         first = await harness.run("web")
         report = await harness.restart("web")

@@ -29,7 +29,7 @@ log = "shop.log"
 WATCH = """
 import argparse, sys
 from pathlib import Path
-from engine.cli.launch import launch_engine
+from engine.cli.install.launch import launch_engine
 sys.exit(launch_engine(Path(sys.argv[1]), argparse.Namespace(may=None, make_deployer=None, make_drills=None)))
 """
 

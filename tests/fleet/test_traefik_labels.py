@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from engine.topology.proxy.read import config_of_processes
+from engine.observe.topology.proxy.read import config_of_processes
 from tests.fleet.docker_machine import docker_machine, needs_docker
 from tests.until import wait_until
 

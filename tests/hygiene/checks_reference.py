@@ -4,8 +4,8 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
-from engine.checks.model import Check, CheckRole
-from engine.checks.registry import GROUPS
+from engine.observe.checks.model import Check, CheckRole
+from engine.observe.checks.registry import GROUPS
 
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "checks.md"
 HEAD = """\

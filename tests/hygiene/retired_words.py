@@ -27,11 +27,11 @@ READ_BY_PEOPLE = (
 """The endings of the paths of other files whose text or comments people read."""
 FROZEN = {
     "charts/incident-commander/templates/_settings.tpl": ('"doors" }}doors{{',),
-    "engine/assistant/ask/concepts.py": ("thaw thawed", "mend mended"),
-    "engine/backtest/settings_text.py": ('name = "hindsight"',),
-    "engine/incidents/views/timelines.py": ("council: {} more",),
+    "engine/reports/assistant/ask/concepts.py": ("thaw thawed", "mend mended"),
+    "engine/reports/backtest/settings_text.py": ('name = "hindsight"',),
+    "engine/reports/incidents/views/timelines.py": ("council: {} more",),
     "engine/server/telemetry/live_telemetry.py": ("door {}",),
-    "engine/telemetry/adapters/listener.py": ("door {}",),
+    "engine/observe/telemetry/adapters/listener.py": ("door {}",),
     "infra/deploy/stack_status.py": ("create it anew",),
     "infra/stacks/tunnel.py": ("main.py deploy screens",),  # A new description replaces the policy.
     "lab/bench/repairable_shop.py": ("nothing within reach mends it",),

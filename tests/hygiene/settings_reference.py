@@ -13,11 +13,11 @@ from msgspec import inspect as types
 
 from engine.config.loader import EngineSettings
 from engine.config.services import DEFAULT_SLO, FLEET_KEYS, toml
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Rules
 from engine.core.types import RuntimeParameterKind
 from engine.migrations.settings import FileKind, Key, standard_names
-from engine.platforms.custom_parameters import CONFIGURABLE_PARAMETERS
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.platforms.custom_parameters import CONFIGURABLE_PARAMETERS
 
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "settings.md"
 COMMAND = "python -m tests.hygiene.settings_reference"

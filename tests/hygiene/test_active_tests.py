@@ -1,4 +1,4 @@
-"""Observers send requests, open connections and run programs only through ``engine/host/local.py``.
+"""Observers send requests, open connections and run programs only through ``engine/observe/host/local.py``.
 
 The import contract ``active`` forbids whole modules. This test covers the libraries that observers
 also import for other reasons, such as ``asyncio``.
@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.host.effects import ActiveTest
+from engine.observe.host.effects import ActiveTest
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 ACTIVE = re.compile(
@@ -21,8 +21,8 @@ ACTIVE = re.compile(
     r"|engine\.core\.net\.http_session\.http_session"
 )
 EXEMPT = {
-    "engine/telemetry/log_commands.py": "It follows a log with the service manager's own tool.",
-    "engine/telemetry/shop_counters.py": "It scrapes the bundled demo shop.",
+    "engine/observe/telemetry/log_commands.py": "It follows a log with the service manager's own tool.",
+    "engine/observe/telemetry/shop_counters.py": "It scrapes the bundled demo shop.",
 }
 MANAGERS = "engine/integrations/"
 CLIENTS = {
@@ -30,7 +30,7 @@ CLIENTS = {
         f"{MANAGERS}{it}.py"
         for it in ("docker/client", "kubernetes/watch/api", "supervisord/client")
     ),
-    *(f"engine/platforms/{it}.py" for it in ("event_stream", "tool_query")),
+    *(f"engine/observe/platforms/{it}.py" for it in ("event_stream", "tool_query")),
 }
 """The service managers' clients, besides those that the contract lists."""
 CHANGING_MODULE = re.compile(
@@ -109,7 +109,9 @@ def test_only_the_modules_of_fixes_can_change_a_service():
         # This is a command that a walk only suggests.
         f"{MANAGERS}docker/walk.py": ["unpause"],
         # This module also passes an executor's action to its orchestrator.
-        "engine/remediation/resources/sources.py": ["engine.platforms.registry.change_module"],
+        "engine/remediation/resources/sources.py": [
+            "engine.observe.platforms.registry.change_module"
+        ],
     }
 
 
@@ -132,7 +134,7 @@ def test_a_change_is_recognised(source, is_found):
     [
         ("import socket as s; s.create_connection(a)", True),
         ("from aiohttp import ClientSession; ClientSession()", True),
-        ("from engine.host import as_user; as_user.run_as(None, argv, 1)", True),
+        ("from engine.observe.host import as_user; as_user.run_as(None, argv, 1)", True),
         ("import socket\ndef read(link: socket.socket): socket.inet_ntoa(b)", False),
     ],
 )

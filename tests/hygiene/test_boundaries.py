@@ -1,4 +1,4 @@
-"""Only ``engine/host/`` reads the machine, and only ``engine/integrations/`` knows particular products.
+"""Only ``engine/observe/host/`` reads the machine, and only ``engine/integrations/`` knows particular products.
 
 ``boundary_exceptions.txt`` has each exception with its reason. A row that is no longer needed fails too.
 """

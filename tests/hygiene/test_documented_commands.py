@@ -14,9 +14,9 @@ import pytest
 
 import main
 from engine.config.loader import read_settings
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.policy import Rules, read_rules, write_rules
 from engine.core.codec import Malformed
+from engine.observe.fleet.manifest import read_manifest
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 SHOP = REPOSITORY / "assets" / "fleets" / "shop.toml"

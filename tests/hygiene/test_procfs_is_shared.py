@@ -43,7 +43,7 @@ def test_no_other_module_reads_the_files() -> None:
         for line in lines_that_name_the_files(source)
     ]
 
-    assert found == [], "use engine.host.procfs"
+    assert found == [], "use engine.observe.host.procfs"
 
 
 @pytest.mark.parametrize(

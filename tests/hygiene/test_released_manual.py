@@ -17,26 +17,29 @@ import pytest
 from msgspec import inspect as types
 
 import incident_commander
-from engine.backtest.report import as_json
-from engine.checks.printing import InspectionStatus
-from engine.checks.registry import CHECKS
-from engine.checks.synthetic.heartbeats import JobState, after_ping, ping_path
-from engine.cli.change_undo import NOT_UNDONE
-from engine.cli.change_verify import EXIT_CODES as VERDICT_EXIT_CODES
-from engine.cli.fleet_diff import DIFFERENT, INCOMPLETE, SAME
-from engine.cli.incident_action import NOT_DONE
-from engine.cli.investigate import NO_REPORT
+from engine.cli.change.undo import NOT_UNDONE
+from engine.cli.change.verify import EXIT_CODES as VERDICT_EXIT_CODES
+from engine.cli.fleet.diff import DIFFERENT, INCOMPLETE, SAME
+from engine.cli.incident.action import NOT_DONE
+from engine.cli.incident.investigate import NO_REPORT
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.incidents.change_verification import Verification
-from engine.incidents.views.status_report import FleetStatus
-from engine.notify.channel import Notification
-from engine.notify.channels.handover import handover_channels
-from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import EscalationAlarm, NotificationStage, StatedCause
-from engine.notify.json_payload import body_of
-from engine.notify.message import NotificationMessage
+from engine.observe.checks.printing import InspectionStatus
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.synthetic.heartbeats import JobState, after_ping, ping_path
+from engine.observe.telemetry.adapters.api_request import ApiRequest
+from engine.observe.telemetry.adapters.raw_request import PATHS
+from engine.observe.walk.model import StepResult
+from engine.outputs.notify.channel import Notification
+from engine.outputs.notify.channels.handover import handover_channels
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.engine_status import EscalationAlarm, NotificationStage, StatedCause
+from engine.outputs.notify.json_payload import body_of
+from engine.outputs.notify.message import NotificationMessage
+from engine.reports.backtest.report import as_json
+from engine.reports.incidents.change_verification import Verification
+from engine.reports.incidents.views.status_report import FleetStatus
 from engine.server.changes.change_api import ChangeApi
 from engine.stream.changes import ShownChange, WhatChanged
 from engine.stream.extension_columns import changed_extension_columns
@@ -57,9 +60,6 @@ from engine.stream.wire import (
     StateSnapshot,
     encode_message,
 )
-from engine.telemetry.adapters.api_request import ApiRequest
-from engine.telemetry.adapters.raw_request import PATHS
-from engine.walk.model import StepResult
 from infra.cli.subcommands import EXIT_AWAITING_APPROVAL
 from lab.cli.scorecard import EXIT_CODES as GATE_EXIT_CODES
 from lab.evaluation.ground_truth import GroundTruth

@@ -14,7 +14,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from engine.recording.inspection_file import read_inspection
+from engine.agents.recording.inspection_file import read_inspection
 from engine.server.recorded_inspection import outline, replay_inspection
 
 HERE = Path(__file__).parent

@@ -5,8 +5,8 @@ import json
 import msgspec
 import pytest
 
-from engine.host.recording import HostRecording
-from engine.recording.host_redaction import HostRedactor
+from engine.agents.recording.host_redaction import HostRedactor
+from engine.observe.host.recording import HostRecording
 from tests.inspections.cases import HERE, replay_all, stored
 
 

@@ -6,14 +6,14 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
 from engine.core.codec import encode
 from engine.core.types import FleetReplaced, IncidentOpened, ServiceName
-from engine.incidents.views.state import Projection
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import Manifest, ServiceSpec
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.state import Projection
 from tests.cluster_harness import AGENTS, ANOMALY, OPERATOR, ClusterHarness, signer_of
 from tests.shop_stream import ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_planner import Memory

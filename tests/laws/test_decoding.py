@@ -13,18 +13,18 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from engine.consensus.cluster import genesis as genesis_file
-from engine.consensus.cluster.fleet_manifest import (
-    Endpoints,
-    ServiceEndpoints,
-    read_endpoints,
-    read_manifest,
-)
 from engine.consensus.cluster.policy import Rules, read_rules, write_rules
 from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.ledger.export import export_lines
 from engine.consensus.ledger.reading import read_keys
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
 from engine.core.types import Certificate, LedgerEntry, ServiceName, Signed, Submission
+from engine.observe.fleet.manifest import (
+    Endpoints,
+    ServiceEndpoints,
+    read_endpoints,
+    read_manifest,
+)
 from engine.remediation.actuator.authorization import ActionRequest
 from tests.cluster_harness import AGENTS, SHOP, ClusterHarness, restart
 from tests.ledgers import read_any

@@ -12,9 +12,9 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from engine.analysis.diagnosis.finding import RootCauseResult, find_root_cause
-from engine.telemetry.history import History
-from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from engine.agents.analysis.diagnosis.finding import RootCauseResult, find_root_cause
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from tests.little_system import (
     CALLS,
     END_S,

@@ -13,8 +13,8 @@ from engine.llm.answer_schema import read_draft
 from engine.llm.mcp import messages
 from engine.llm.mcp.tool_results import parse_tool_result
 from engine.llm.openai_model import MAX_RESPONSE_BYTES
-from engine.notify.channels import slack
-from engine.notify.http import ChannelHttpResponse
+from engine.outputs.notify.channels import slack
+from engine.outputs.notify.http import ChannelHttpResponse
 from engine.stream.binary import EMPTY, decode_changes
 from engine.stream.sections import Section
 from engine.stream.wire import (

@@ -5,10 +5,10 @@ import re
 
 import pytest
 
-from engine.host.readings import Instant
-from engine.host.recording import HostRecording, StoredAnswer
-from engine.host.values import to_json
-from engine.recording.host_redaction import HostRedactor
+from engine.agents.recording.host_redaction import HostRedactor
+from engine.observe.host.readings import Instant
+from engine.observe.host.recording import HostRecording, StoredAnswer
+from engine.observe.host.values import to_json
 from tests.unit.changes.test_masked_diffs import NAMED, NAMED_VARIABLES
 from tests.unit.changes.test_secret_definition import BY_PLACE, IN_MESSAGES, PASSWORDS, UNNAMED
 from tests.unit.telemetry.test_log_redaction import PRIVATE

@@ -19,12 +19,10 @@ import msgspec
 import pytest
 import structlog
 
-from engine.assistant.mcp_tools.results import tool_result
-from engine.backtest.past_alerts import PastAlert
-from engine.backtest.report import as_json, render_html, render_markdown
-from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
-from engine.cli import status
-from engine.cli.redacted_output import redacted_output, reveal
+from engine.agents.recording.file import RecordedInput, read_recording
+from engine.agents.recording.redaction import redacted
+from engine.cli.common.redacted_output import redacted_output, reveal
+from engine.cli.status import command as status
 from engine.consensus.client import Submitter
 from engine.consensus.cluster import genesis
 from engine.consensus.state_machine.operation_sizes import size_rejection_reason
@@ -68,26 +66,28 @@ from engine.core.types import (
     StepFailureExplained,
     Submission,
 )
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.llm.prompt import sanitize_text
-from engine.notify.delivery import DeliveryMode, DeliveryOptions
-from engine.notify.engine_status import NotificationField, NotificationStage
-from engine.notify.journal import DeliveryJournal
-from engine.notify.message import NotificationMessage
-from engine.notify.sender import DesiredNotification, Sender
-from engine.recording.file import RecordedInput, read_recording
-from engine.recording.redaction import redacted
+from engine.observe.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
+from engine.observe.telemetry.context import ChangeEvent
+from engine.observe.telemetry.templates import mask_variables
+from engine.observe.topology.model import Route, Site, SystemMap
+from engine.observe.topology.proxy.model import RouteKind
+from engine.outputs.notify.delivery import DeliveryMode, DeliveryOptions
+from engine.outputs.notify.engine_status import NotificationField, NotificationStage
+from engine.outputs.notify.journal import DeliveryJournal
+from engine.outputs.notify.message import NotificationMessage
+from engine.outputs.notify.sender import DesiredNotification, Sender
+from engine.outputs.web import layout
+from engine.outputs.web.links import PageLinkSigner
+from engine.reports.assistant.mcp_tools.results import tool_result
+from engine.reports.backtest.past_alerts import PastAlert
+from engine.reports.backtest.report import as_json, render_html, render_markdown
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.server.delivery.check_socket import read_report, serve_check_socket
 from engine.stream.commands import Operator
 from engine.stream.hub import Hub
 from engine.stream.queries import Diagnostics
-from engine.telemetry.context import ChangeEvent
-from engine.telemetry.templates import mask_variables
-from engine.topology.model import Route, Site, SystemMap
-from engine.topology.proxy.model import RouteKind
-from engine.web import layout
-from engine.web.links import PageLinkSigner
 from main import main
 from tests.console.briefed_states import waiting
 from tests.unit.incidents.backtest.test_report import a_report
@@ -431,7 +431,7 @@ def test_a_secret_that_resembles_a_name_or_a_file_is_masked(text):
 
 def test_generated_files_and_the_output_of_deploy_stay_exact(capsys):
     text = f"[Service]\nReadWritePaths=/pool/{HEX * 2}\n"
-    with redacted_output("engine.cli.connect"):
+    with redacted_output("engine.cli.connect.command"):
         sys.stdout.write(reveal("") + reveal(text))
     with redacted_output("infra.cli"):
         sys.stdout.write(text)

@@ -5,13 +5,13 @@ import random
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.agents.detect.detection import anomalies, incident_subject
-from engine.agents.fixes.repair_planning import plan
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.detect.detection import anomalies, incident_subject
+from engine.agents.planning.fixes.repair_planning import plan
 from engine.core.types import Hypothesis
-from engine.diagnosis.service_ranking import rank
-from engine.telemetry.logs import TemplateCounter
-from engine.telemetry.prometheus import TextReader
-from engine.telemetry.samples import (
+from engine.observe.telemetry.logs import TemplateCounter
+from engine.observe.telemetry.prometheus import TextReader
+from engine.observe.telemetry.samples import (
     LINK_METRICS,
     HealthCheckResult,
     HealthObservation,
@@ -19,8 +19,8 @@ from engine.telemetry.samples import (
     LogObservation,
     Observation,
 )
-from engine.telemetry.scrapes import links_in
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.scrapes import links_in
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop, rename_services
 
 NAMES: list[str] = [spec.name for spec in SHOP.service]

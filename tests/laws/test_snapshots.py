@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from engine.consensus.ledger.replay import Replay
 from engine.core.types import LedgerEntry
-from engine.incidents.views.timelines import IncidentTimelines
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from tests.cluster_harness import AGENTS, OPERATOR, ClusterHarness
 from tests.laws.test_state_machine_laws import arbitrary, play
 from tests.unit.consensus.ledger.chronicle import Chronicle

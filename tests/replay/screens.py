@@ -9,13 +9,13 @@ from urllib.parse import quote
 from controlroom.console.draw import brief, history, overview, service
 from controlroom.shared.incidents import DisplayedIncident, incidents_of, with_incident
 from controlroom.window.cards import card_text, incident_card
-from engine.incidents.views.status_report import status_lines
+from engine.outputs.web.history_page import history_page
+from engine.outputs.web.incident_page import status_line, view_of_row
+from engine.outputs.web.overview_page import overview_page
+from engine.reports.incidents.views.status_report import status_lines
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import IncidentHistory
 from engine.stream.state import IncidentRow, ScreenState
-from engine.web.history_page import history_page
-from engine.web.incident_page import status_line, view_of_row
-from engine.web.overview_page import overview_page
 from lab.replay.notifications import ReplayedScreens
 
 WIDTH = 200

@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.checks.registry import CHECKS
-from engine.notify.engine_status import NotificationStage
-from engine.notify.message import as_text
-from engine.notify.pages import phone_lines
+from engine.observe.checks.registry import CHECKS
+from engine.outputs.notify.engine_status import NotificationStage
+from engine.outputs.notify.message import as_text
+from engine.outputs.notify.pages import phone_lines
 from lab.replay import notifications
 from lab.replay.suite import RECORDINGS_DIR, replay_file
 

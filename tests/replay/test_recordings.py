@@ -6,7 +6,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from engine.recording.file import read_recording
+from engine.agents.recording.file import read_recording
 from lab.harness.fleets import FaultScene
 from lab.replay.outcome import Outcome
 from lab.replay.player import replay

@@ -10,7 +10,7 @@ import pytest
 import main
 from engine.consensus.cluster.quorum import quorum_of
 from engine.consensus.effects import VoteRecord
-from engine.incidents.message_trace import MessageTrace
+from engine.reports.incidents.message_trace import MessageTrace
 from lab.simulator.adversary import ATTACKS
 from lab.simulator.coverage import FLOOR, KINDS, SimulationCoverage
 from lab.simulator.fault_simulation import FaultSimulation

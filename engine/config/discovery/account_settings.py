@@ -4,12 +4,12 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
-from engine.checks.datastores.settings import StoreType
 from engine.config.services import toml
 from engine.integrations.aws.account import Account
 from engine.integrations.aws.model import STORES, TITLES, Key
 from engine.integrations.aws.report import service_kind
 from engine.integrations.aws.scope import AwsConfig
+from engine.observe.checks.datastores.settings import StoreType
 
 WITHOUT_MACHINE = (
     "[checks]                # this machine runs none of the services\nhost = false\nmap = false"

@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from engine.platforms.discovered import DiscoveredService
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.telemetry.service_names import ServiceNames
 
 
 def with_unique_aliases(services: Iterable[DiscoveredService]) -> Iterator[DiscoveredService]:

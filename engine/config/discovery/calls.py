@@ -5,13 +5,13 @@ from itertools import product
 
 import msgspec
 
-from engine.platforms.discovered import (
+from engine.observe.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,
     StartupSettings,
 )
-from engine.platforms.registry import binding_type
+from engine.observe.platforms.registry import binding_type
 
 MIN_HOST_LENGTH = 2
 """Minimum length of a host name to search for. A service called ``a`` would match any text."""

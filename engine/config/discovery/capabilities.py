@@ -6,7 +6,7 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.types import Action, InstanceId, RestartService, RollBack, ServiceName
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.platforms.discovered import DiscoveredService
 from engine.remediation.resources.bindings import Binding, supports
 from engine.remediation.resources.validation import read_resources
 

@@ -7,12 +7,12 @@ from itertools import islice
 from pathlib import Path
 
 from engine.config.discovery.capabilities import binding_of
-from engine.host import files, identity, kernel
-from engine.host.processes import proc_text
-from engine.host.users import controller_of
-from engine.platforms.accounts import uid_of_process
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.host import files, identity, kernel
+from engine.observe.host.processes import proc_text
+from engine.observe.host.users import controller_of
+from engine.observe.platforms.accounts import uid_of_process
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.discovered import DiscoveredService
 
 LOG_ROOT = Path("/var/log")
 MAX_FILES = 1_024

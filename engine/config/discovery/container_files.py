@@ -12,7 +12,7 @@ from engine.integrations.kubernetes.namespace_settings import (
     IGNORE_LABEL,
     KubernetesConfig,
 )
-from engine.integrations.kubernetes.rights import role, role_for
+from engine.integrations.kubernetes.permissions import role, role_for
 
 PROJECT = "incident-commander"
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"

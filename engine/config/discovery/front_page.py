@@ -20,15 +20,15 @@ from engine.config.discovery.site_requests import (
     visit,
 )
 from engine.core.installation import COMMAND
-from engine.platforms.discovered import DiscoveredService
-from engine.platforms.health_checks import (
+from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.platforms.health_checks import (
     PageResponse,
     is_proxied_response,
     is_proxy,
     is_same_page,
 )
-from engine.telemetry.adapters.health_tls import SYSTEM
-from engine.telemetry.redirects import RequestTarget, port_of, shown_url
+from engine.observe.telemetry.adapters.health_tls import SYSTEM
+from engine.observe.telemetry.redirects import RequestTarget, port_of, shown_url
 
 MAX_PORTS = 8
 HTTPS_PORT = 443

@@ -17,18 +17,18 @@ from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.site_requests import fetch_or_raise, is_catch_all
 from engine.core.codec import Malformed
 from engine.core.quantities import pluralize
-from engine.host import clock as host_clock
-from engine.host.effects import RequestTest
-from engine.host.local import HOST
-from engine.platforms.discovered import DiscoveredService, DiscoveryResult, kind_of
-from engine.platforms.discovery_options import PrometheusAccess
-from engine.platforms.health_checks import COMMON_HEALTH_PATHS, PageResponse
-from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
-from engine.telemetry.adapters.prometheus_discovered import LiveReading
-from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
-from engine.telemetry.promql.inventory import name_list
-from engine.telemetry.redirects import RequestTarget
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.host import clock as host_clock
+from engine.observe.host.effects import RequestTest
+from engine.observe.host.local import HOST
+from engine.observe.platforms.discovered import DiscoveredService, DiscoveryResult, kind_of
+from engine.observe.platforms.discovery_options import PrometheusAccess
+from engine.observe.platforms.health_checks import COMMON_HEALTH_PATHS, PageResponse
+from engine.observe.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
+from engine.observe.telemetry.adapters.prometheus_discovered import LiveReading
+from engine.observe.telemetry.adapters.prometheus_settings import PrometheusConfig
+from engine.observe.telemetry.promql.inventory import name_list
+from engine.observe.telemetry.redirects import RequestTarget
+from engine.observe.telemetry.service_names import ServiceNames
 
 TIMEOUT_S = 2.0
 MAX_PORTS = 2

@@ -28,9 +28,9 @@ from engine.config.discovery.monitoring_tools import (
 )
 from engine.config.discovery.probe_target import FrontPage, choose_probe_target, probe_of
 from engine.config.discovery.site_requests import fetch, is_catch_all
-from engine.host.effects import RequestTest
-from engine.host.local import HOST
-from engine.platforms.discovered import (
+from engine.observe.host.effects import RequestTest
+from engine.observe.host.local import HOST
+from engine.observe.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,
@@ -38,14 +38,14 @@ from engine.platforms.discovered import (
     ExposureKind,
     kind_of,
 )
-from engine.platforms.health_checks import (
+from engine.observe.platforms.health_checks import (
     COMMON_HEALTH_PATHS,
     PageResponse,
     is_health_path,
     is_proxied_response,
     is_proxy,
 )
-from engine.telemetry.redirects import RequestTarget
+from engine.observe.telemetry.redirects import RequestTarget
 
 TIMEOUT_S = 3.0
 PAGE_TIMEOUT_S = 15.0

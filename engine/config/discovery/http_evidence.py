@@ -10,11 +10,15 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
-from engine.platforms.discovered import DiscoveredService
-from engine.telemetry.redirects import port_of
-from engine.topology.proxy.audience import Audience
-from engine.topology.proxy.model import Address, Location
-from engine.topology.reachable import is_private_path, reaches_private_front, why_front_is_private
+from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.telemetry.redirects import port_of
+from engine.observe.topology.proxy.audience import Audience
+from engine.observe.topology.proxy.model import Address, Location
+from engine.observe.topology.reachable import (
+    is_private_path,
+    reaches_private_front,
+    why_front_is_private,
+)
 
 WEB_PORTS = frozenset({80, 443})
 _LOCAL_HOST = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1?|[*+]?|host\.docker\.internal")

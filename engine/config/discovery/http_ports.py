@@ -12,18 +12,18 @@ from msgspec.structs import replace
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.http_evidence import ServiceTexts, named_addresses, with_known_http
 from engine.config.discovery.processes import listening_ports
-from engine.host.effects import ProgramTest
-from engine.host.file_ends import read_end
-from engine.host.local import HOST
-from engine.host.processes import (
+from engine.observe.host.effects import ProgramTest
+from engine.observe.host.file_ends import read_end
+from engine.observe.host.local import HOST
+from engine.observe.host.processes import (
     local_addresses,
     proc_text,
     process_tree,
     read_blocks,
 )
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.discovered import DiscoveredService, kind_of
-from engine.topology.proxy.read import config_of_processes
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.discovered import DiscoveredService, kind_of
+from engine.observe.topology.proxy.read import config_of_processes
 
 MAX_TEXT_BYTES, MAX_LINES, MAX_FILES, MAX_PROCESSES = 64 << 10, 200, 4, 8
 LOG_TIMEOUT_S = 3.0

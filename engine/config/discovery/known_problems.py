@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from engine.config.services import internal_name
 from engine.core.installation import COMMAND
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.platforms.discovered import DiscoveredService
 
 _BROKEN = re.compile(r"(down|stopped|restarting|paused|created|dead|errored|0 of)\b")
 """The states of a service that does not work. One that is starting, unhealthy or partly ready may yet crash."""

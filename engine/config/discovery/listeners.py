@@ -7,11 +7,11 @@ import msgspec
 
 from engine.config.discovery.processes import listening_addresses
 from engine.config.discovery.sockets import connect_addresses
-from engine.host.local import HOST
-from engine.host.sockets import Endpoint
-from engine.platforms.discovered import DiscoveredService
-from engine.topology.peers import is_exposed
-from engine.topology.proxy.model import Address
+from engine.observe.host.local import HOST
+from engine.observe.host.sockets import Endpoint
+from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.topology.peers import is_exposed
+from engine.observe.topology.proxy.model import Address
 
 CONNECT_TIMEOUT_S = 1.0
 MAX_PORTS = 32

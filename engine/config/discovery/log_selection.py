@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from engine.telemetry.log_names import name_patterns
+from engine.observe.telemetry.log_names import name_patterns
 
 BY_SUPERVISOR, STDERR, OTHER_FILE = 0, 2, 3
 MAX_EXAMINED_BYTES = 4_096

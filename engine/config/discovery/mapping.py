@@ -4,15 +4,15 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.mapping.collectors import MapCollector
-from engine.checks.sites.collectors import SiteCollector
-from engine.checks.sites.settings import SiteConfig
-from engine.host import clock
-from engine.platforms.discovered import CallEvidence, DiscoveredCall
-from engine.topology.builder import is_external
-from engine.topology.health import SiteHealth
-from engine.topology.model import Connection, Provenance, SystemMap
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.mapping.collectors import MapCollector
+from engine.observe.checks.sites.collectors import SiteCollector
+from engine.observe.checks.sites.settings import SiteConfig
+from engine.observe.host import clock
+from engine.observe.platforms.discovered import CallEvidence, DiscoveredCall
+from engine.observe.topology.builder import is_external
+from engine.observe.topology.health import SiteHealth
+from engine.observe.topology.model import Connection, Provenance, SystemMap
 
 SAMPLE_CONNECTIONS_S, SAMPLE_EVERY_S = 2.0, 0.05
 """A call lasts only milliseconds, but it recurs."""

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.platforms.health_checks import PageResponse
+from engine.observe.platforms.health_checks import PageResponse
 
 STATUS_PATHS = ("/api/v1/status/buildinfo", "/api/v2/status")
 """Paths that only Prometheus, Alertmanager and compatible servers serve."""

@@ -10,8 +10,8 @@ from collections.abc import Iterable
 import msgspec
 
 from engine.config.discovery.processes import shares_our_network
-from engine.platforms.discovered import DiscoveredService, kind_of
-from engine.telemetry.adapters.health_probe import TCP, accepts_connections
+from engine.observe.platforms.discovered import DiscoveredService, kind_of
+from engine.observe.telemetry.adapters.health_probe import TCP, accepts_connections
 
 
 async def with_open_ports(services: Iterable[DiscoveredService]) -> tuple[DiscoveredService, ...]:

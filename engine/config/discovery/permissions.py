@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 
 from engine.config.discovery.capabilities import binding_of
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.platforms.discovered import DiscoveredService
 from engine.remediation.resources.permissions import required_permissions
 
 

@@ -9,15 +9,15 @@ import msgspec
 
 from engine.config.discovery.calls import service_listening_at
 from engine.config.discovery.monitoring_tools import is_monitoring_tool
-from engine.consensus.cluster.entry_points import entry_services
-from engine.platforms.discovered import (
+from engine.observe.fleet.entry_points import entry_services
+from engine.observe.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,
     ExposureKind,
 )
-from engine.platforms.health_checks import PageResponse
-from engine.platforms.names import is_local_host
+from engine.observe.platforms.health_checks import PageResponse
+from engine.observe.platforms.names import is_local_host
 
 _PORTS = {"http": 80, "https": 443}
 

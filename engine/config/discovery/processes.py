@@ -26,22 +26,22 @@ from engine.config.discovery.proxy_settings import ProxyProcess, ProxySettings, 
 from engine.config.discovery.settings_files import certificates_in, config_lines, sites_in
 from engine.config.discovery.sockets import Socket, read
 from engine.core.io.service_files import read_end
-from engine.host import files as host_files
-from engine.host.files import link_target
-from engine.host.identity import own_pid
-from engine.host.processes import MAX_PROC_BYTES, open_files, socket_inodes
-from engine.host.procfs import PROC, read_children, read_tcp_lines
-from engine.host.readings import reading
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.discovered import (
+from engine.observe.host import files as host_files
+from engine.observe.host.files import link_target
+from engine.observe.host.identity import own_pid
+from engine.observe.host.processes import MAX_PROC_BYTES, open_files, socket_inodes
+from engine.observe.host.procfs import PROC, read_children, read_tcp_lines
+from engine.observe.host.readings import reading
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.discovered import (
     DiscoveredLog,
     DiscoveredService,
     StartupSettings,
 )
-from engine.platforms.health_checks import is_proxy
-from engine.platforms.registry import binding_type
-from engine.platforms.telemetry_names import find_telemetry_names
-from engine.telemetry.log_names import name_patterns
+from engine.observe.platforms.health_checks import is_proxy
+from engine.observe.platforms.registry import binding_type
+from engine.observe.platforms.telemetry_names import find_telemetry_names
+from engine.observe.telemetry.log_names import name_patterns
 
 MAX_PROCESSES = 256
 """Maximum number of processes inspected per service. More workers add no information."""
@@ -192,7 +192,7 @@ def _text(path: Path) -> str:
 
 
 def _name(pid: int, proc: Path) -> str:
-    """Return how ``engine.host.processes`` names a process of the procfs at ``proc``."""
+    """Return how ``engine.observe.host.processes`` names a process of the procfs at ``proc``."""
     return os.path.relpath(proc / str(pid), PROC)
 
 

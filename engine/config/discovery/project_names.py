@@ -2,8 +2,8 @@
 
 from engine.config.discovery.capabilities import binding_of
 from engine.config.services import internal_name
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.discovered import DiscoveredService, one_line
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.discovered import DiscoveredService, one_line
 
 
 def name_with_project(service: DiscoveredService) -> str:

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.platforms.discovery_options import PrometheusAccess
+from engine.observe.platforms.discovery_options import PrometheusAccess
 
 
 class Metrics(msgspec.Struct, frozen=True):

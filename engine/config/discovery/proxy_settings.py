@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from engine.config.discovery.settings_files import MAX_FILES, MAX_SITES, lines_in
 from engine.core.codec import Malformed
-from engine.topology.proxy.files import ConfigFiles
-from engine.topology.proxy.programs import program_named
-from engine.topology.proxy.read import read_config
+from engine.observe.topology.proxy.files import ConfigFiles
+from engine.observe.topology.proxy.programs import program_named
+from engine.observe.topology.proxy.read import read_config
 
 MAX_CERTIFICATES = 32
 

@@ -8,7 +8,6 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine.checks.sites.settings import SiteConfig
 from engine.config.discovery.aliases import with_unique_aliases
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.capabilities import with_resource_error
@@ -22,29 +21,30 @@ from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.undo import with_undo
 from engine.config.services import internal_name
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.host.readings import is_real, strand
-from engine.platforms.discovered import (
+from engine.observe.checks.sites.settings import SiteConfig
+from engine.observe.host.readings import is_real, strand
+from engine.observe.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,
     DiscoveryResult,
     one_line,
 )
-from engine.platforms.discovery_options import (
+from engine.observe.platforms.discovery_options import (
     PROMETHEUS,
     DiscoveryOptions,
     PrometheusAccess,
 )
-from engine.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
-from engine.platforms.registry import (
+from engine.observe.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
+from engine.observe.platforms.registry import (
     ORCHESTRATORS,
     binding_type,
     discovery_module,
     has_local_services,
 )
-from engine.topology.builder import known_connections
-from engine.topology.health import SiteHealth
-from engine.topology.model import SystemMap
+from engine.observe.topology.builder import known_connections
+from engine.observe.topology.health import SiteHealth
+from engine.observe.topology.model import SystemMap
 
 if TYPE_CHECKING:
     from engine.config.discovery.probe_target import FrontPage
@@ -127,7 +127,7 @@ async def _schedulers(
     tell: Callable[[DiscoveryResult], None],
 ) -> tuple[DiscoveredService, ...]:
     """Return the schedulers of a machine that runs only jobs, because a fleet needs one service."""
-    from engine.work.read.jobs import own_jobs
+    from engine.observe.work.read.jobs import own_jobs
 
     tools = tuple(it for it in await local_platforms() if it in where.tools)
     if not tools or not (await asyncio.to_thread(own_jobs))[0]:

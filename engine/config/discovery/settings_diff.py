@@ -11,16 +11,16 @@ from engine.config.host_discovery import (
     supervisor_socket,
 )
 from engine.config.services import internal_name, toml
-from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.platforms.base_binding import NON_IDENTITY_FIELDS, fields_of
-from engine.platforms.discovered import (
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.platforms.base_binding import NON_IDENTITY_FIELDS, fields_of
+from engine.observe.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,
 )
-from engine.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.telemetry.service_names import ServiceNames
 from engine.remediation.resources.bindings import Binding
-from engine.telemetry.service_names import ServiceNames
 
 
 def configured_names(

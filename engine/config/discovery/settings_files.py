@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from glob import escape
 from pathlib import Path, PurePath
 
-from engine.host import files
+from engine.observe.host import files
 
 MAX_FILES = 200
 MAX_BYTES = 256 << 10

@@ -14,7 +14,7 @@ from engine.core.installation import COMMAND
 from engine.core.io.toml_editing import EditableToml, Row, add_key, string_like
 from engine.core.types import Policy
 from engine.migrations.settings import standard_names
-from engine.platforms.discovered import (
+from engine.observe.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredLog,
@@ -22,8 +22,8 @@ from engine.platforms.discovered import (
     kind_of,
     service_kind,
 )
-from engine.platforms.registry import binding_type
-from engine.platforms.workload_watch import SCOPE_TABLES
+from engine.observe.platforms.registry import binding_type
+from engine.observe.platforms.workload_watch import SCOPE_TABLES
 
 _HEAD = (
     f"# Services discovered by `{COMMAND} connect`. You can edit this file; run the command "

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from engine.host import files
-from engine.platforms.discovered import DiscoveredLog, DiscoveredService
-from engine.platforms.registry import binding_type
-from engine.topology.model import SystemMap
+from engine.observe.host import files
+from engine.observe.platforms.discovered import DiscoveredLog, DiscoveredService
+from engine.observe.platforms.registry import binding_type
+from engine.observe.topology.model import SystemMap
 
 MAX_DIRECTORIES = 64
 _LOG_DIRECTORIES = ("logs", "../logs", "../storage/logs", "../var/log")

@@ -21,15 +21,15 @@ from engine.config.discovery.settings_files import (
     lines_in,
 )
 from engine.core.net.host_names import is_address
-from engine.host import files as host_files
-from engine.host.effects import ConnectionTest
-from engine.host.local import HOST
-from engine.host.sockets import Endpoint
-from engine.platforms.health_checks import PageResponse, is_same_page
-from engine.telemetry import probe_failures
-from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
-from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
-from engine.telemetry.redirects import MAX_REDIRECTS, RequestTarget, redirect_target
+from engine.observe.host import files as host_files
+from engine.observe.host.effects import ConnectionTest
+from engine.observe.host.local import HOST
+from engine.observe.host.sockets import Endpoint
+from engine.observe.platforms.health_checks import PageResponse, is_same_page
+from engine.observe.telemetry import probe_failures
+from engine.observe.telemetry.adapters.health_http import classify, get, location_of, read_start
+from engine.observe.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
+from engine.observe.telemetry.redirects import MAX_REDIRECTS, RequestTarget, redirect_target
 
 MAX_BYTES = 64 << 10
 HANDSHAKE_TIMEOUT_S = 3.0

@@ -5,12 +5,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read.credentials import load_account
-from engine.checks.settings import ChecksConfig
 from engine.config.discovery.project_names import former_names
 from engine.config.services import internal_name
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.datastores.read.credentials import load_account
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.platforms.discovered import DiscoveredService
 
 
 def renamed_services(found: Sequence[DiscoveredService]) -> dict[str, str]:

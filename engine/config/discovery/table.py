@@ -4,17 +4,17 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from engine.config.discovery.capabilities import binding_of, supported_actions
 from engine.config.discovery.prometheus_metrics import Metrics
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.discovered import (
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.discovered import (
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,
     DiscoveryResult,
     kind_of,
 )
-from engine.topology.health import SiteHealth
-from engine.topology.model import Omission, SystemMap
-from engine.topology.tree import omission_lines, tree_lines, tree_of
+from engine.observe.topology.health import SiteHealth
+from engine.observe.topology.model import Omission, SystemMap
+from engine.observe.topology.tree import omission_lines, tree_lines, tree_of
 
 HEAD = ("service", "runs in", "state", "monitored by", "fixes", "missing")
 GAP = "  "

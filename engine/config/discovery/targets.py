@@ -5,15 +5,15 @@ from contextlib import suppress
 
 import msgspec
 
-from engine.checks.collector import ServiceTarget
 from engine.config.services import internal_name
 from engine.core.codec import Malformed
-from engine.platforms.discovered import (
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.platforms.discovered import (
     DiscoveredService,
     service_kind,
 )
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.registry import binding_type
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.registry import binding_type
 from engine.remediation.resources.bindings import Binding, on_this_machine
 from engine.remediation.resources.sources import polling_groups, read_service_state
 from engine.remediation.resources.validation import read_resources

@@ -4,18 +4,18 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.changes.host.servers import server_of
-from engine.changes.observer import Part
-from engine.changes.read.host.observer import HostObserver
-from engine.checks.collector import CheckContext, ServiceTarget
 from engine.config.discovery.capabilities import binding_of
 from engine.config.host_services import host_service
 from engine.core.quantities import pluralize
 from engine.core.types import ChangeKind
-from engine.host import clock
-from engine.host.files import is_directory
-from engine.platforms.discovered import DiscoveredService, one_line
-from engine.platforms.registry import binding_type
+from engine.observe.changes.host.servers import server_of
+from engine.observe.changes.observer import Part
+from engine.observe.changes.read.host.observer import HostObserver
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.host import clock
+from engine.observe.host.files import is_directory
+from engine.observe.platforms.discovered import DiscoveredService, one_line
+from engine.observe.platforms.registry import binding_type
 
 _FILE_KINDS = {
     ChangeKind.ENVIRONMENT: "variables file",

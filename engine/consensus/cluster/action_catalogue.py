@@ -9,12 +9,9 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from engine.changes.undo_risks import DATA_STORE_VERSION
 from engine.consensus.cluster.action_guards import guarded_rejection_reason
 from engine.consensus.cluster.approval_reasons import ALWAYS_ASKS
 from engine.consensus.cluster.catalogues import NEWEST, ActionRule, Catalogue
-from engine.consensus.cluster.finding_refs import is_plain_name
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.generic_actions import generic_rejection_reason, is_exhausted_restart
 from engine.consensus.cluster.plan_nodes import executing_service, is_rolling, node_of
 from engine.core.types import (
@@ -36,6 +33,9 @@ from engine.core.types import (
     SetParameter,
     TruncatedBlastRadius,
 )
+from engine.observe.changes.undo_risks import DATA_STORE_VERSION
+from engine.observe.fleet.finding_refs import is_plain_name
+from engine.observe.fleet.manifest import Manifest
 
 MAX_NAMED_SERVICES = 16
 """Number of services that a plan lists by name when its blast radius is too large to list."""

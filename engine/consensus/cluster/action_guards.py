@@ -2,15 +2,8 @@
 
 from typing import assert_never
 
-from engine.changes.undo_risks import risk_reason
 from engine.consensus.cluster.approval_reasons import describe_approval_reason
 from engine.consensus.cluster.catalogues import RESTART_EXHAUSTED
-from engine.consensus.cluster.finding_refs import (
-    is_digest,
-    is_plain_name,
-    is_valid_object,
-    is_valid_time,
-)
 from engine.core.types import (
     CloseIdleConnections,
     DrainReplica,
@@ -31,6 +24,13 @@ from engine.core.types import (
     RunCommand,
     StartService,
     StopQuery,
+)
+from engine.observe.changes.undo_risks import risk_reason
+from engine.observe.fleet.finding_refs import (
+    is_digest,
+    is_plain_name,
+    is_valid_object,
+    is_valid_time,
 )
 
 

@@ -1,6 +1,6 @@
 """The sentences for the ids in ``RemediationPlan.approval_reasons``. No I/O."""
 
-from engine.changes.undo_risks import RISK_REASONS
+from engine.observe.changes.undo_risks import RISK_REASONS
 
 ALWAYS_ASKS = "always-asks"
 BLAMED_BY_ELIMINATION = "blamed-by-elimination"

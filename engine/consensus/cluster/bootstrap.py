@@ -17,7 +17,6 @@ import structlog
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.action_catalogue import catalogue_digest
 from engine.consensus.cluster.catalogues import genesis_catalogue
-from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.genesis import (
     ACTUATOR,
     PROBE,
@@ -31,6 +30,7 @@ from engine.core.io.files import replace_file
 from engine.core.paths import DataPaths
 from engine.core.signing import Signer
 from engine.core.types import AgentId, AgentRole, AuthorId
+from engine.observe.fleet.manifest import Manifest, read_manifest
 
 WAIT_S = 30.0
 """How long to wait for a file from a process that is not known to be starting."""

@@ -14,7 +14,6 @@ import msgspec
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.action_guards import mandatory_approval_reason
 from engine.consensus.cluster.catalogues import Catalogue, genesis_catalogue
-from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.plan_nodes import executing_service
 from engine.consensus.cluster.policy import Rules
@@ -30,6 +29,7 @@ from engine.core.types import (
     RemovedWorkload,
     WorkloadLink,
 )
+from engine.observe.fleet.manifest import Manifest, ServiceSpec
 
 _RANK = {duty: place for place, duty in enumerate(OperatorRole)}
 

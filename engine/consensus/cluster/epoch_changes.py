@@ -11,7 +11,6 @@ from engine.consensus.cluster.epoch_config import (
     amendments_of,
 )
 from engine.consensus.cluster.fleet_edits import decode_edits
-from engine.consensus.cluster.fleet_manifest import Manifest, decode_fleet
 from engine.consensus.cluster.genesis import ACTUATOR, PROBE, Genesis
 from engine.consensus.cluster.join_tokens import NAME_IN_USE, is_node_name
 from engine.consensus.cluster.key_holders import KeyIssuer
@@ -61,6 +60,7 @@ from engine.core.types import (
     ServiceDiscovered,
     WorkloadsChanged,
 )
+from engine.observe.fleet.manifest import Manifest, decode_fleet
 
 MAX_CHANGES = 16
 """Maximum number of changes accepted in one epoch. Further changes are ignored until the next."""

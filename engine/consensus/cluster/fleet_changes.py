@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
+from engine.observe.fleet.manifest import Manifest, ServiceSpec
 
 MAX_DELETED = 128
 

@@ -9,14 +9,14 @@ from typing import Any
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.codec import Malformed, decode, encode
+from engine.observe.fleet.manifest import (
     MAX_FLEET_BYTES,
     CallSpec,
     Manifest,
     ServiceSpec,
     validate_fleet,
 )
-from engine.core.codec import Malformed, decode, encode
 
 MAX_EDITS = 1_024
 """A fleet has at most 512 services."""

@@ -1,7 +1,5 @@
 """Builds generic actions, and validates one against its rule in the catalogue. No I/O."""
 
-from engine.checks.fix_readings import ClientBlock
-from engine.checks.traffic_readings import ProxyServer
 from engine.consensus.cluster.catalogues import (
     BLOCK_CLIENT,
     DRAIN_INSTANCE,
@@ -9,7 +7,6 @@ from engine.consensus.cluster.catalogues import (
     ActionRule,
     ParameterRule,
 )
-from engine.consensus.cluster.finding_refs import is_plain_name, object_name
 from engine.core.codec import digest_of, encode
 from engine.core.types import (
     Digest,
@@ -20,6 +17,9 @@ from engine.core.types import (
     Repair,
     ServiceName,
 )
+from engine.observe.checks.fix_readings import ClientBlock
+from engine.observe.checks.traffic_readings import ProxyServer
+from engine.observe.fleet.finding_refs import is_plain_name, object_name
 
 
 def generic_rejection_reason(action: GenericAction, rule: ActionRule) -> str:

@@ -10,7 +10,9 @@ from typing import Annotated
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.codec import Malformed, decode, encode
+from engine.core.types import NodeJoined, Policy
+from engine.observe.fleet.manifest import (
     EVERY_REPAIR,
     MAX_FLEET_BYTES,
     MAX_SERVICES,
@@ -19,8 +21,6 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     validate_fleet,
 )
-from engine.core.codec import Malformed, decode, encode
-from engine.core.types import NodeJoined, Policy
 
 NAME_IN_USE = "this name is already in use"
 SERVICE_NAME_IN_USE = "the fleet already uses this service name"

@@ -17,7 +17,6 @@ from engine.consensus.cluster.epoch_config import (
 )
 from engine.consensus.cluster.fleet_edits import apply_edits as apply_edits
 from engine.consensus.cluster.fleet_edits import decode_edits
-from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec, decode_fleet
 from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.consensus.cluster.join_tokens import fleet_with_node
 from engine.consensus.cluster.key_holders import KeyIssuer, apply_key_changes
@@ -47,6 +46,7 @@ from engine.core.types import (
     ServiceDiscovered,
     WorkloadsChanged,
 )
+from engine.observe.fleet.manifest import Manifest, ServiceSpec, decode_fleet
 
 RETRY_HINT = "order it again"
 """Phrase in a rejection that marks a command as worth retrying in the next epoch.

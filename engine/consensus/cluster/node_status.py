@@ -8,14 +8,14 @@ from typing import Annotated
 
 import msgspec
 
-from engine.consensus.cluster.command_triggers import MAX_COMMANDS
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, Digest, EnrolledRole, Signed
-from engine.topology.peers import Announcement
+from engine.observe.fleet.command_triggers import MAX_COMMANDS
+from engine.observe.fleet.manifest import MAX_SERVICES
+from engine.observe.topology.peers import Announcement
 
 FREEZE_SUBJECT = "frozen"
 INFO_SUBJECT = "node"

@@ -11,7 +11,6 @@ import msgspec
 
 from engine.consensus.cluster.effective_policy import ApiClient, JoinToken
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.core.codec import Malformed, decode, encode
@@ -27,6 +26,7 @@ from engine.core.types import (
     ServiceName,
     Signed,
 )
+from engine.observe.fleet.manifest import Manifest
 
 MAX_REQUEST_AGE_MS = 60_000
 """Older requests are rejected, so that a recorded request cannot be replayed later."""

@@ -4,10 +4,10 @@ The planner, the voters, the state machine and the actuator all use these rules.
 """
 
 from engine.consensus.cluster.catalogues import Catalogue
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.generic_actions import is_drain
-from engine.consensus.cluster.instances import SEVERAL_HOSTS_SINCE
 from engine.core.types import GenericAction, RemediationPlan, Repair, ServiceName
+from engine.observe.fleet.instances import SEVERAL_HOSTS_SINCE
+from engine.observe.fleet.manifest import Manifest
 
 SPANS_SEVERAL_NODES = (
     "the plan's services are on several nodes, which needs ledger format 5.3 (admin upgrade)"

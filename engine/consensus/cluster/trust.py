@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR
+from engine.observe.fleet.manifest import EVERY_REPAIR
 
 REQUIRED_SUCCESSES = 3
 """Number of consecutive successes on a service before an action may run there without approval."""

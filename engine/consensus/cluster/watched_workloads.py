@@ -11,17 +11,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import (
-    EVERY_REPAIR,
-    HOST_NAMESPACE,
-    KINDS,
-    MAX_FLEET_BYTES,
-    MAX_SERVICES,
-    CallSpec,
-    Manifest,
-    Name,
-    ServiceSpec,
-)
 from engine.core.codec import encode
 from engine.core.types import (
     MAX_ITEMS,
@@ -34,6 +23,17 @@ from engine.core.types import (
     RemovedWorkload,
     WorkloadLink,
     WorkloadsChanged,
+)
+from engine.observe.fleet.manifest import (
+    EVERY_REPAIR,
+    HOST_NAMESPACE,
+    KINDS,
+    MAX_FLEET_BYTES,
+    MAX_SERVICES,
+    CallSpec,
+    Manifest,
+    Name,
+    ServiceSpec,
 )
 
 MAX_REPORTS = 4

@@ -12,7 +12,6 @@ import msgspec
 
 from engine.consensus.cluster.certificate import certificate_digest, certificate_rejection_reason
 from engine.consensus.cluster.epoch_config import EpochConfig, amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
@@ -30,6 +29,7 @@ from engine.core.types import (
     Submission,
     UndoStepExecuted,
 )
+from engine.observe.fleet.manifest import Manifest
 
 
 class Audit(msgspec.Struct, frozen=True):

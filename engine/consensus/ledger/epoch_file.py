@@ -20,7 +20,6 @@ from engine.consensus.cluster.epoch_history import (
     may_skip_to,
     shorten_epoch,
 )
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.effects import EpochStartProof
@@ -29,6 +28,7 @@ from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.io.shared_files import read_file
 from engine.core.signing import Verifier
+from engine.observe.fleet.manifest import Manifest
 
 EPOCHS_FILE_NAME = "charters.json"
 """Name of the file, which is stored next to ``genesis.json``."""

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
-from engine.consensus.cluster.instances import label_of
 from engine.consensus.cluster.plan_nodes import executing_service
 from engine.consensus.state_machine.closing import (
     close_if_nothing_changed,
@@ -59,6 +58,7 @@ from engine.core.types import (
     UndoRequested,
     UndoStepExecuted,
 )
+from engine.observe.fleet.instances import label_of
 
 _UNDOABLE = frozenset({IncidentStatus.ACTED, IncidentStatus.HANDED_OVER, IncidentStatus.TAKEN_OVER})
 """Statuses in which an operator may request an undo: an action has run and none is in progress."""

@@ -1,10 +1,10 @@
 """State transitions and queries for the attributes on which agents agree."""
 
-from engine.consensus.cluster.finding_refs import is_plain_name
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.probation import end_probation
 from engine.consensus.state_machine.recovery_status import RECOVERY, RecoveryStatus
 from engine.core.types import AttributeReported, AuthorId
+from engine.observe.fleet.finding_refs import is_plain_name
 
 MAX_ATTRIBUTES_PER_AGENT = 512
 """An agent that reports more attributes evicts only its own oldest report."""

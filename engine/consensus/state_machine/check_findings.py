@@ -2,7 +2,6 @@
 
 from collections.abc import Collection
 
-from engine.consensus.cluster.finding_refs import finding_digest, is_valid_finding
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.state import CauseState, ConfirmedCause, FindingState
 from engine.core.types import (
@@ -13,6 +12,7 @@ from engine.core.types import (
     FindingsCleared,
     FindingsRaised,
 )
+from engine.observe.fleet.finding_refs import finding_digest, is_valid_finding
 
 MAX_FINDINGS_PER_AGENT = 256
 

@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.action_guards import is_worker_restart, trust_suffix
 from engine.consensus.cluster.effective_policy import EffectivePolicy
-from engine.consensus.cluster.instances import SEVERAL_HOSTS_SINCE, siblings_of
 from engine.consensus.state_machine.state import ActionTrackRecord, record_key
 from engine.core.types import GuardedAction, Policy, RemediationPlan, Repair, RunCommand
+from engine.observe.fleet.instances import SEVERAL_HOSTS_SINCE, siblings_of
 
 
 def must_earn_trust(plan: RemediationPlan, policy: EffectivePolicy) -> bool:

@@ -19,7 +19,6 @@ from engine.consensus.cluster.epoch_config import (
     effective_policy_of,
 )
 from engine.consensus.cluster.epoch_history import append_and_prune, differ_only_in_workloads
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.next_epoch import Change
 from engine.consensus.cluster.policy import Automation, PlanLifetimes
 from engine.consensus.state_machine.check_findings import forget_agents
@@ -58,6 +57,7 @@ from engine.core.types import (
     ServiceDiscovered,
     WorkloadsChanged,
 )
+from engine.observe.fleet.manifest import Manifest
 
 
 def apply_config_change(docket: MachineState, operation: Change, epoch: int) -> None:

@@ -3,11 +3,6 @@
 from collections.abc import Sequence
 
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.finding_refs import (
-    SITE_SUBJECTS_SINCE,
-    is_site_subject,
-    machine_subject,
-)
 from engine.consensus.state_machine.closing import begin_attempt, escalate_incident
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.severity import release_set_severity, require_valid_severity
@@ -24,6 +19,11 @@ from engine.core.types import (
     IncidentDeclared,
     IncidentKey,
     IncidentOpened,
+)
+from engine.observe.fleet.finding_refs import (
+    SITE_SUBJECTS_SINCE,
+    is_site_subject,
+    machine_subject,
 )
 
 MAX_OPEN_INCIDENTS = 16

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.epoch_config import EpochConfig, amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.state_machine import (
@@ -129,6 +128,7 @@ from engine.core.types import (
     UndoStepExecuted,
     WorkloadsChanged,
 )
+from engine.observe.fleet.manifest import Manifest
 
 Command = (
     PlanApproved

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Sequence
 from engine.consensus.cluster.effective_policy import initial_effective_policy
 from engine.consensus.cluster.epoch_changes import EpochChanges
 from engine.consensus.cluster.epoch_config import cluster_checkpoint_period, has_weak_quorum
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.state_machine.earned_trust import has_earned_trust, must_earn_trust
@@ -54,6 +53,7 @@ from engine.core.types import (
     ServiceName,
     StateDigestReported,
 )
+from engine.observe.fleet.manifest import Manifest
 
 EvidenceChecker = Callable[[EquivocationProven, Sequence[Genesis]], bool]
 """Consensus's check of the evidence in a ``EquivocationProven`` operation, given all epoch configurations."""

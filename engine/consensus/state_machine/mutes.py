@@ -1,6 +1,5 @@
 """State transitions for mutes, which include known problems and the symptoms of false alarms."""
 
-from engine.consensus.cluster.finding_refs import is_valid_time
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.state import Mute
 from engine.core.types import (
@@ -11,6 +10,7 @@ from engine.core.types import (
     MuteStarted,
     MuteSuggested,
 )
+from engine.observe.fleet.finding_refs import is_valid_time
 
 MAX_MUTES = 128
 """Maximum number of mutes of each origin, so that known problems leave room for operators."""

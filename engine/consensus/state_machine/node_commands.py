@@ -1,10 +1,10 @@
 """The operator commands that a node's key may sign about the node's own services. No I/O."""
 
-from engine.consensus.cluster.instances import SEVERAL_HOSTS_SINCE
 from engine.consensus.state_machine.authority import AuthorKind, author_kind_of
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.service_lifecycle import is_executor_of
 from engine.core.types import ChangeDeclared, MaintenanceEnded, MaintenanceStarted, Operation
+from engine.observe.fleet.instances import SEVERAL_HOSTS_SINCE
 
 
 def is_node_command(state: MachineState, operation: Operation) -> bool:

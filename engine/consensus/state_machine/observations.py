@@ -1,7 +1,7 @@
 """Validation of the agents' records of times and user impact, and of saved evidence. No I/O.
 
 These operations change no state. Readers combine them: ``engine.consensus.state_machine.entry_times`` and
-``engine.incidents.postmortem.probe_evidence``.
+``engine.reports.incidents.postmortem.probe_evidence``.
 """
 
 from engine.consensus.cluster.epoch_config import amendments_of

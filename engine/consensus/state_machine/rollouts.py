@@ -7,11 +7,11 @@ from typing import NamedTuple
 
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.consensus.cluster.generic_actions import is_drain
-from engine.consensus.cluster.instances import SEVERAL_HOSTS_SINCE, label_of, siblings_of
 from engine.consensus.cluster.plan_nodes import is_rolling
 from engine.consensus.state_machine.machine_state import MachineState
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
 from engine.core.types import GenericAction, OutcomeKind, RemediationPlan, Repair
+from engine.observe.fleet.instances import SEVERAL_HOSTS_SINCE, label_of, siblings_of
 
 _ACTING = (IncidentStatus.DECIDED, IncidentStatus.CERTIFIED, IncidentStatus.UNDOING)
 

@@ -4,14 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 from statistics import median_high
 
-from engine.changes.model import change_id
 from engine.consensus.cluster.action_guards import are_valid_risks
-from engine.consensus.cluster.finding_refs import (
-    is_digest,
-    is_plain_name,
-    is_valid_object,
-    is_valid_time,
-)
 from engine.consensus.state_machine.authority import AuthorKind, author_kind_of
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.service_lifecycle import is_executor_of
@@ -34,6 +27,13 @@ from engine.core.types import (
     RevertRequested,
     RollBack,
     ServiceName,
+)
+from engine.observe.changes.model import change_id
+from engine.observe.fleet.finding_refs import (
+    is_digest,
+    is_plain_name,
+    is_valid_object,
+    is_valid_time,
 )
 
 RELEASE_LAG_MS = 10_000

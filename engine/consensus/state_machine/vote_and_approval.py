@@ -6,7 +6,6 @@ from engine.consensus.cluster.certificate import (
     plan_digest,
     undo_digest,
 )
-from engine.consensus.cluster.instances import SEVERAL_HOSTS_SINCE, siblings_of
 from engine.consensus.state_machine import voting
 from engine.consensus.state_machine.closing import mark_observe_only, next_attempt
 from engine.consensus.state_machine.machine_state import (
@@ -36,6 +35,7 @@ from engine.core.types import (
     PlanRejected,
     Policy,
 )
+from engine.observe.fleet.instances import SEVERAL_HOSTS_SINCE, siblings_of
 
 AWAITING_DECISION = frozenset({IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROVAL})
 """The statuses in which a plan is proposed but not decided."""

@@ -27,7 +27,7 @@ class Finding(Grown, frozen=True):
     SINCE = 4
     REVISION = 1
     check: str
-    """The check's id in ``engine.checks.registry``, which also gives the unit and the wording."""
+    """The check's id in ``engine.observe.checks.registry``, which also gives the unit and the wording."""
     service: ServiceName
     """The service that has the problem. Empty if the problem concerns a machine."""
     object: ObjectRef

@@ -157,7 +157,7 @@ class FleetReplaced(Grown, frozen=True, tag="arranged"):
 
     command: CommandId
     fleet: bytes
-    """The encoded ``engine.consensus.cluster.fleet_manifest.Manifest``."""
+    """The encoded ``engine.observe.fleet.manifest.Manifest``."""
 
 
 class RoleGranted(Grown, frozen=True, tag="appointed"):

@@ -5,11 +5,11 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from fnmatch import fnmatchcase
 
-from engine.topology.patterns import glob_pattern
-from engine.topology.proxy.audience import Audience, audience_of
-from engine.topology.proxy.directives import Directive
-from engine.topology.proxy.guards import Guard, guarded
-from engine.topology.proxy.model import MAX_LOCATIONS, Location, scoped_pattern
+from engine.observe.topology.patterns import glob_pattern
+from engine.observe.topology.proxy.audience import Audience, audience_of
+from engine.observe.topology.proxy.directives import Directive
+from engine.observe.topology.proxy.guards import Guard, guarded
+from engine.observe.topology.proxy.model import MAX_LOCATIONS, Location, scoped_pattern
 
 _CLIENT = re.compile(r"(?i:remote_addr|remote_host|x-forwarded-for|x-real-ip)|-R\b")
 _BY_ADDRESS = ("ip", "local", "host", "forward-dns", "env", "expr")

@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.topology.proxy.directives import Directive, FileQuery, HoldsFiles
-from engine.topology.proxy.model import Location, RouteKind, scoped_pattern
+from engine.observe.topology.proxy.directives import Directive, FileQuery, HoldsFiles
+from engine.observe.topology.proxy.model import Location, RouteKind, scoped_pattern
 
 _PHP_FILES, _PHP_INDEX = r".+\.ph(?:p\d?|ar|tml)", r"index\.php"
 _PHP_PATTERN = re.compile(r"~ (?:.* )?\^?\(?(?:\.[+*]|\*)?(?:\\?\.)?\(?(?:\?:)?ph[p(]")

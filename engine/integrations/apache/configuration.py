@@ -11,8 +11,13 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from engine.integrations.apache.routes import ApacheRoutes
-from engine.topology.proxy.directives import ConfigSource, Directive, HoldsFiles, require_depth
-from engine.topology.proxy.model import (
+from engine.observe.topology.proxy.directives import (
+    ConfigSource,
+    Directive,
+    HoldsFiles,
+    require_depth,
+)
+from engine.observe.topology.proxy.model import (
     AccessLog,
     Binding,
     ProxyConfig,

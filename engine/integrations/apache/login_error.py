@@ -2,6 +2,6 @@
 
 import re
 
-from engine.walk.logins import LoginError
+from engine.observe.walk.logins import LoginError
 
 LOGIN_ERROR = LoginError(re.compile(r"AH\d+: Could not open (?:password|group) file"))

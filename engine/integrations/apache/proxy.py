@@ -2,7 +2,7 @@
 
 from engine.integrations.apache.configuration import parse
 from engine.integrations.apache.server import SERVER
-from engine.topology.proxy.programs import ProxyProgram
+from engine.observe.topology.proxy.programs import ProxyProgram
 
 _FILES = (
     "/etc/apache2/apache2.conf",

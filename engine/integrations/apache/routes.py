@@ -17,9 +17,9 @@ from engine.integrations.apache.applications import (
     passenger_mounts,
     with_scripts,
 )
-from engine.topology.patterns import glob_pattern
-from engine.topology.proxy.directives import Directive, HoldsFiles
-from engine.topology.proxy.model import (
+from engine.observe.topology.patterns import glob_pattern
+from engine.observe.topology.proxy.directives import Directive, HoldsFiles
+from engine.observe.topology.proxy.model import (
     MAX_LOCATIONS,
     Location,
     RouteKind,

@@ -1,7 +1,7 @@
 """How Apache finds, checks and reloads its configuration. No I/O."""
 
-from engine.changes.host.servers import Loading, Server
 from engine.integrations.apache import INTEGRATION
+from engine.observe.changes.host.servers import Loading, Server
 
 SERVER = Server(
     name="apache",

@@ -4,12 +4,12 @@ import re
 from collections.abc import Hashable, Mapping, Sequence
 from typing import ClassVar, Literal
 
-from engine.changes.model import Change
 from engine.core.types import Action, RestartService
 from engine.integrations.aws.model import TITLES, Key, Kind
 from engine.integrations.aws.operations import Call, Region
-from engine.platforms.base_binding import OrchestratorBinding, no_line
-from engine.platforms.names import check_name
+from engine.observe.changes.model import Change
+from engine.observe.platforms.base_binding import OrchestratorBinding, no_line
+from engine.observe.platforms.names import check_name
 
 REGION = re.compile(r"[a-z]{2,4}(-[a-z]{3,12}){1,3}-\d{1,2}")
 PROFILE = re.compile(r"(\w[ -~]{0,199})?")

@@ -14,8 +14,8 @@ from engine.integrations.aws.model import IGNORE_TAG, Resource
 from engine.integrations.aws.operations import Call
 from engine.integrations.aws.poller import poller_of
 from engine.integrations.aws.reader import CallFailedError, CallFailure
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 
 SETTLE_S, SETTLE_POLL_S = 420.0, 10.0
 """The actuator allows an action ten minutes."""

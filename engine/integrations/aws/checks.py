@@ -1,7 +1,7 @@
 """The checks of AWS resources. No I/O."""
 
-from engine.checks.model import Check, CheckRole
 from engine.core.types import FaultKind
+from engine.observe.checks.model import Check, CheckRole
 
 _PERMISSION = "the policy from `connect --aws --print-permissions`"
 

@@ -7,14 +7,14 @@ from typing import Any
 
 from engine.core.aws.stacks import LIST_MEMBERS, MEMBER_TYPES
 from engine.core.redaction import redact_example
-from engine.host import clock
-from engine.host.readings import NotRecordedError, reading
 from engine.integrations.aws.budget import BudgetedCalls, Share
 from engine.integrations.aws.definition_copies import original_of, register_call, tag_call
 from engine.integrations.aws.model import Key
 from engine.integrations.aws.operations import FIXES, READS, Call, Json, Region, call_identity
 from engine.integrations.aws.reader import UNEXPECTED, CallFailure, Reader, last_part
-from engine.platforms.parse_errors import PARSE_ERRORS
+from engine.observe.host import clock
+from engine.observe.host.readings import NotRecordedError, reading
+from engine.observe.platforms.parse_errors import PARSE_ERRORS
 
 MAX_MESSAGE_CHARS = 160
 _PREFIX = re.compile(r"^(An error occurred .*? operation( \(.*?\))?|Error loading SSO Token): ")

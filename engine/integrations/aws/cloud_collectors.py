@@ -2,15 +2,15 @@
 
 from collections.abc import Callable, Iterator, Mapping
 
-from engine.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
 from engine.integrations.aws.binding import AwsResource, by_region
 from engine.integrations.aws.model import Key
 from engine.integrations.aws.operations import Region
 from engine.integrations.aws.poller import poller_of
 from engine.integrations.aws.report import CHECK_IDS, SurveyReport
-from engine.platforms.observed_state import StateUnavailableError
-from engine.walk.cloud import CloudCollector
-from engine.walk.model import Walk
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.walk.cloud import CloudCollector
+from engine.observe.walk.model import Walk
 
 Bindings = Callable[[], Mapping[str, AwsResource]]
 

@@ -15,7 +15,7 @@ from engine.integrations.aws.resources.inventory import read_inventory
 from engine.integrations.aws.resources.owners import Owners, read_owners
 from engine.integrations.aws.scope import AwsConfig
 from engine.integrations.aws.survey import Survey, Surveyor
-from engine.platforms.discovered import DiscoveryResult
+from engine.observe.platforms.discovered import DiscoveryResult
 
 MAX_INSPECTED_STACKS = 30
 """Each stack delays the report of an outage by half a second."""

@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.checks.model import Check, CheckedObject
 from engine.core.types import ChangeKind
 from engine.integrations.aws.operations import Call
+from engine.observe.checks.model import Check, CheckedObject
 
 
 class Kind(StrEnum):

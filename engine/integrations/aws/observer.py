@@ -2,16 +2,16 @@
 
 from collections.abc import Iterator, Mapping
 
-from engine.changes.observer import Observer, Part, PartsReading
-from engine.checks.collector import CheckContext, CheckUnavailableError
 from engine.core.types import ChangeKind
 from engine.integrations.aws.binding import by_region
 from engine.integrations.aws.model import Key
 from engine.integrations.aws.operations import Region
 from engine.integrations.aws.parts import RESTORE_KEY, part_of
 from engine.integrations.aws.poller import poller_of
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.observers import ObserverInputs
+from engine.observe.changes.observer import Observer, Part, PartsReading
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.observers import ObserverInputs
 
 
 class _RegionObserver(Observer):

@@ -4,12 +4,12 @@ from hashlib import sha256
 
 import msgspec
 
-from engine.changes.observer import ContentFormat, Part
-from engine.changes.undo_risks import CLOUD_SETTING
 from engine.core.types import ChangeKind
 from engine.integrations.aws.model import Resource, Setting
 from engine.integrations.aws.operations import Call, Region
 from engine.integrations.aws.report import drift_warning
+from engine.observe.changes.observer import ContentFormat, Part
+from engine.observe.changes.undo_risks import CLOUD_SETTING
 
 RESTORE_KEY = "aws"
 

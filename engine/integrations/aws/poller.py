@@ -6,7 +6,6 @@ from functools import cache
 
 import structlog
 
-from engine.host import clock
 from engine.integrations.aws.budget import POLLING
 from engine.integrations.aws.client import RegionAccess
 from engine.integrations.aws.model import Key
@@ -14,7 +13,8 @@ from engine.integrations.aws.operations import Json, Region
 from engine.integrations.aws.resources.inventory import read_inventory
 from engine.integrations.aws.resources.owners import read_owners
 from engine.integrations.aws.survey import Survey, Surveyor
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.host import clock
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 POLL_S = 5.0
 """The pause between two polls. Most of their calls are answered by earlier responses."""

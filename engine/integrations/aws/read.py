@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 
-from engine.consensus.cluster.replica_status import MAX_REPLICAS, ReplicaHealth, ReplicaStatus
 from engine.core.lifecycle import ActionHold, OrchestratorPhase
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.types import ChangeInitiator as Who
@@ -11,7 +10,8 @@ from engine.integrations.aws.binding import AwsResource
 from engine.integrations.aws.model import Impact, Key, Resource, Task
 from engine.integrations.aws.poller import poller_of
 from engine.integrations.aws.survey import Survey
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.fleet.replica_status import MAX_REPLICAS, ReplicaHealth, ReplicaStatus
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
 
 START_MS = 600_000
 

@@ -4,10 +4,6 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from engine.checks.collector import CollectorResult
-from engine.checks.delayed_traffic import MAX_PERIODS, DelayedTraffic
-from engine.checks.model import CheckedObject, CheckFinding, CollectorStatus, FindingSeverity
-from engine.checks.sites.catalogue import SITE_DOWN
 from engine.core.codec import Malformed
 from engine.core.limitation import Limitation
 from engine.core.quantities import pluralize
@@ -26,12 +22,29 @@ from engine.integrations.aws.model import COMPUTE, STORES, Impact, Key, Resource
 from engine.integrations.aws.reader import CallFailure
 from engine.integrations.aws.survey import Survey
 from engine.integrations.aws.wording import ago, quoted
-from engine.topology.health import Availability, SiteHealth
-from engine.topology.model import Connection, Listener, Provenance, Route, Service, Site, SystemMap
-from engine.topology.proxy.model import Address, RouteKind
-from engine.walk.findings import reproduced_findings, request_chain
-from engine.walk.model import Cause, Walk
-from engine.walk.printing import request_walk
+from engine.observe.checks.collector import CollectorResult
+from engine.observe.checks.delayed_traffic import MAX_PERIODS, DelayedTraffic
+from engine.observe.checks.model import (
+    CheckedObject,
+    CheckFinding,
+    CollectorStatus,
+    FindingSeverity,
+)
+from engine.observe.checks.sites.catalogue import SITE_DOWN
+from engine.observe.topology.health import Availability, SiteHealth
+from engine.observe.topology.model import (
+    Connection,
+    Listener,
+    Provenance,
+    Route,
+    Service,
+    Site,
+    SystemMap,
+)
+from engine.observe.topology.proxy.model import Address, RouteKind
+from engine.observe.walk.findings import reproduced_findings, request_chain
+from engine.observe.walk.model import Cause, Walk
+from engine.observe.walk.printing import request_walk
 
 CHECK_IDS = (SITE_DOWN.id, *(it.id for it in checks.CHECKS))
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 
-from engine.changes.observer import Part
 from engine.integrations.aws.binding import AwsResource
 from engine.integrations.aws.change import (
     require_usable,
@@ -13,9 +12,10 @@ from engine.integrations.aws.change import (
 from engine.integrations.aws.model import Resource
 from engine.integrations.aws.operations import Call
 from engine.integrations.aws.parts import RESTORE_KEY, calls_of, content_of
-from engine.platforms.action_context import ActionContext
-from engine.platforms.restorer import PartChange, Restorer
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.observer import Part
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.restorer import PartChange, Restorer
+from engine.observe.platforms.tools import ActionRefusedError
 
 
 class _SettingsRestorer(Restorer):

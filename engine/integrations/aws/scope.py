@@ -6,13 +6,13 @@ from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import WatchedNamespace
 from engine.core.codec import digest_of, encode
 from engine.integrations.aws.binding import PROFILE, REGION, AwsResource, unescaped
 from engine.integrations.aws.model import IGNORE_TAG, OWN_STACK_TAG, Key, Kind, Listed
 from engine.integrations.aws.operations import Region
 from engine.integrations.aws.reader import CallFailure
 from engine.integrations.aws.resources.owners import Owners
+from engine.observe.fleet.manifest import WatchedNamespace
 
 Texts = Annotated[
     tuple[Annotated[str, msgspec.Meta(max_length=400)], ...], msgspec.Meta(max_length=64)

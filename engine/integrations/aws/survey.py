@@ -26,7 +26,7 @@ from engine.integrations.aws.resources.ecs_failures import STABLE_MS
 from engine.integrations.aws.resources.inventory import Inventory, read_resource
 from engine.integrations.aws.resources.names import read_aliases
 from engine.integrations.aws.resources.owners import Owners
-from engine.topology.health import Availability
+from engine.observe.topology.health import Availability
 
 AUTHOR_WAIT_MS = 1_200_000
 """How long CloudTrail is asked for the author of a change."""

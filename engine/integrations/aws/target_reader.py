@@ -7,7 +7,7 @@ from engine.integrations.aws.budget import INSPECTION, POLLING, Share
 from engine.integrations.aws.client import RegionAccess
 from engine.integrations.aws.model import Resource
 from engine.integrations.aws.resources.inventory import read_resource
-from engine.telemetry.samples import TargetObservation
+from engine.observe.telemetry.samples import TargetObservation
 
 _access = cache(RegionAccess)
 

@@ -11,9 +11,9 @@ from engine.integrations.aws.model import STORES, Kind
 from engine.integrations.aws.poller import poller_of
 from engine.integrations.aws.report import service_kind
 from engine.integrations.aws.scope import AwsConfig
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.workload_watch import Candidate, WorkloadKey, WorkloadSource
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.workload_watch import Candidate, WorkloadKey, WorkloadSource
 
 log = structlog.get_logger()
 

@@ -8,7 +8,12 @@ import re
 from collections.abc import Iterator
 from itertools import count
 
-from engine.topology.proxy.directives import ConfigSource, Directive, require_count, require_depth
+from engine.observe.topology.proxy.directives import (
+    ConfigSource,
+    Directive,
+    require_count,
+    require_depth,
+)
 
 MAX_VALUE_CHARS, MAX_ARGUMENTS = 1_024, 64
 _VARIABLE = re.compile(r"\{\$(\w+)(?::([^{}]*))?\}")

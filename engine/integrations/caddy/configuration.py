@@ -9,14 +9,19 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.integrations.caddy.caddyfile import Caddyfile
-from engine.topology.patterns import glob_pattern
-from engine.topology.proxy.audience import Audience, audience_of
-from engine.topology.proxy.directives import ConfigSource, Directive
-from engine.topology.proxy.documents import parse_document
-from engine.topology.proxy.guards import Guard
-from engine.topology.proxy.host_rules import HostGuard, HostRule, hosts_of, most_specific_first
-from engine.topology.proxy.matching import matches_name
-from engine.topology.proxy.model import (
+from engine.observe.topology.patterns import glob_pattern
+from engine.observe.topology.proxy.audience import Audience, audience_of
+from engine.observe.topology.proxy.directives import ConfigSource, Directive
+from engine.observe.topology.proxy.documents import parse_document
+from engine.observe.topology.proxy.guards import Guard
+from engine.observe.topology.proxy.host_rules import (
+    HostGuard,
+    HostRule,
+    hosts_of,
+    most_specific_first,
+)
+from engine.observe.topology.proxy.matching import matches_name
+from engine.observe.topology.proxy.model import (
     MAX_LOCATIONS,
     AccessLog,
     Binding,

@@ -1,6 +1,6 @@
 """Caddy's access lines, in the formats json and console. No I/O."""
 
-from engine.checks.traffic.log_fields import (
+from engine.observe.checks.traffic.log_fields import (
     ABANDONED,
     METHOD_KEYS,
     PATH_KEYS,

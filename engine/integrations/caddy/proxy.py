@@ -2,7 +2,7 @@
 
 from engine.integrations.caddy.configuration import parse, stored_certificates
 from engine.integrations.caddy.server import SERVER
-from engine.topology.proxy.programs import ProxyProgram
+from engine.observe.topology.proxy.programs import ProxyProgram
 
 PROXY = ProxyProgram(
     parse,

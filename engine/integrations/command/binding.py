@@ -5,10 +5,10 @@ from typing import ClassVar
 
 import msgspec
 
-from engine.changes.host.launch import HostService
 from engine.core.types import Action, RestartService
-from engine.platforms.base_binding import OrchestratorBinding, no_line
-from engine.platforms.custom_parameters import Argv, Seconds, check_commands
+from engine.observe.changes.host.launch import HostService
+from engine.observe.platforms.base_binding import OrchestratorBinding, no_line
+from engine.observe.platforms.custom_parameters import Argv, Seconds, check_commands
 
 RELEASE_PLACEHOLDER = "{release}"
 """The placeholder for the target release in ``roll_back``."""

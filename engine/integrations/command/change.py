@@ -2,8 +2,8 @@
 
 from engine.core.types import Action
 from engine.integrations.command.binding import CommandBinding
-from engine.platforms.action_context import ActionContext
-from engine.platforms.user_commands import run_change_command
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.user_commands import run_change_command
 
 
 async def change(binding: CommandBinding, action: Action, effect: ActionContext) -> str:

@@ -1,10 +1,14 @@
 """Reading of a service's state with the user's status command."""
 
-from engine.host.command_safety import UnsafeCommandError
 from engine.integrations.command.binding import CommandBinding
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.status_parsing import pid_in, state_from_command
-from engine.platforms.user_commands import CommandTimeoutError, capture_output, process_start_time
+from engine.observe.host.command_safety import UnsafeCommandError
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.status_parsing import pid_in, state_from_command
+from engine.observe.platforms.user_commands import (
+    CommandTimeoutError,
+    capture_output,
+    process_start_time,
+)
 
 
 async def look(binding: CommandBinding) -> ObservedState:

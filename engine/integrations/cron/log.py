@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.work.model import MAX_JOBS, MAX_RUN_LINES, MAX_RUNS, JobRun
+from engine.observe.work.model import MAX_JOBS, MAX_RUN_LINES, MAX_RUNS, JobRun
 
 _START = re.compile(r"\((\S+)\) CMD \((?:\[(\d{1,7})\] )?(.*)\)")
 _OUTPUT = re.compile(r"\((\S+)\) CMDOUT \((.*)\)")

@@ -10,15 +10,15 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
-from engine.host import clock, files, identity
-from engine.host.users import NOBODY, user_with_name
 from engine.integrations.cron.log import CronLog, run_key
 from engine.integrations.cron.read.daemon import Daemon, find_daemon, running_jobs
 from engine.integrations.cron.read.messages import mailed_lines, read_messages, tagged_lines
 from engine.integrations.cron.read.tables import LOCAL_TIME, read_entries, read_zone, table_files
 from engine.integrations.cron.tables import CronEntry, due_times
-from engine.walk.errors import LoggedError, quoted
-from engine.work.model import (
+from engine.observe.host import clock, files, identity
+from engine.observe.host.users import NOBODY, user_with_name
+from engine.observe.walk.errors import LoggedError, quoted
+from engine.observe.work.model import (
     MAX_RUN_LINES,
     MAX_RUNS,
     START_GRACE_MS,
@@ -27,8 +27,8 @@ from engine.work.model import (
     ScheduledJob,
     with_skips,
 )
-from engine.work.read.waits import started_ms
-from engine.work.scripts import program_of
+from engine.observe.work.read.waits import started_ms
+from engine.observe.work.scripts import program_of
 
 SETTLE_MS = 4_000
 """A run counts as ended only this long after its start, so that its messages have arrived."""

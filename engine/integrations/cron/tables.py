@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from cronsim import CronSim, CronSimError
 
-from engine.work.scripts import MAX_VARIABLES
+from engine.observe.work.scripts import MAX_VARIABLES
 
 MAX_LINE_CHARS = 2_000
 """Twice the length of the longest command that cron accepts."""

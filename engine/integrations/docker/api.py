@@ -5,8 +5,8 @@ import asyncio
 import msgspec
 
 from engine.integrations.docker import client
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 TIMEOUT_S = 60.0
 MAX_RESPONSE_BYTES = 1 << 16

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService, SetParameter
-from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, no_line
-from engine.platforms.names import MaxReplicas, check_name
+from engine.observe.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, no_line
+from engine.observe.platforms.names import MaxReplicas, check_name
 
 _CONTAINER = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}")
 _PROJECT = re.compile(r"[a-z0-9][a-z0-9_-]{0,254}")

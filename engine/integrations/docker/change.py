@@ -5,7 +5,6 @@ from contextlib import suppress
 
 from engine.core.lifecycle import ActionHold
 from engine.core.types import Action, RestartService
-from engine.host import clock
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.read import (
     containers_of,
@@ -22,12 +21,16 @@ from engine.integrations.docker.state import (
 )
 from engine.integrations.docker.stops import stopped_meanwhile
 from engine.integrations.docker.swap import StopWatch
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.host import clock
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.tools import ActionRefusedError
 
-__all__ = ["replicas", "scale"]  # Part of this module's interface in engine.platforms.registry.
+__all__ = [
+    "replicas",
+    "scale",
+]  # Part of this module's interface in engine.observe.platforms.registry.
 
 MIN_RESTART_TIMEOUT_S = 120.0
 TO_STOP_S, TO_START_S = 10, 5

@@ -20,14 +20,14 @@ import msgspec
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.process.reaping import reap
-from engine.host.effects import ConnectionTest
-from engine.host.identity import own_variable
-from engine.host.local import HOST
-from engine.host.processes import proc_path
-from engine.host.readings import is_real, reading
-from engine.host.sockets import Endpoint
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.host.effects import ConnectionTest
+from engine.observe.host.identity import own_variable
+from engine.observe.host.local import HOST
+from engine.observe.host.processes import proc_path
+from engine.observe.host.readings import is_real, reading
+from engine.observe.host.sockets import Endpoint
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 TIMEOUT_S = 10.0
 HEADERS_TIMEOUT_S = 30.0

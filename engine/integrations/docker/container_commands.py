@@ -1,6 +1,6 @@
 """How a command runs inside a Docker container. No I/O."""
 
-from engine.checks.container_commands import ContainerCommands
+from engine.observe.checks.container_commands import ContainerCommands
 
 
 class DockerCommands(ContainerCommands):

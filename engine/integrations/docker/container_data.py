@@ -10,7 +10,7 @@ from engine.integrations.docker.spec import (
     is_anonymous,
     mounts_of,
 )
-from engine.platforms.discovered import kind_of
+from engine.observe.platforms.discovered import kind_of
 
 Volumes = Mapping[str, str]
 """The names of anonymous volumes, by their path in the container."""

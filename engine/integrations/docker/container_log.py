@@ -2,7 +2,7 @@
 
 from engine.integrations.docker.log_stream import DockerLogs
 from engine.integrations.docker.logs import docker_logs
-from engine.telemetry.log_commands import Argv, LogOpener
+from engine.observe.telemetry.log_commands import Argv, LogOpener
 
 
 def _follow(container: str) -> tuple[Argv, LogOpener]:

@@ -16,11 +16,6 @@ from msgspec.structs import replace
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.host import clock
-from engine.host.files import real_path, regular_text
-from engine.host.identity import own_variable
-from engine.host.processes import proc_text
-from engine.host.readings import reading
 from engine.integrations.docker import client
 from engine.integrations.docker.compose_files import DefinedService, defined_services
 from engine.integrations.docker.pins import CONFIG_FILES_LABEL, ENV_FILE_LABEL, WORKING_DIR_LABEL
@@ -37,9 +32,14 @@ from engine.integrations.docker.state import (
     unix_ms,
 )
 from engine.integrations.docker.unused_volumes import find_unused_volume
-from engine.topology.proxy import containers
-from engine.topology.proxy.container_records import ContainerRecord, ContainerState
-from engine.topology.proxy.containers import ContainerReader
+from engine.observe.host import clock
+from engine.observe.host.files import real_path, regular_text
+from engine.observe.host.identity import own_variable
+from engine.observe.host.processes import proc_text
+from engine.observe.host.readings import reading
+from engine.observe.topology.proxy import containers
+from engine.observe.topology.proxy.container_records import ContainerRecord, ContainerState
+from engine.observe.topology.proxy.containers import ContainerReader
 
 DOCKER_SOCKET = "/var/run/docker.sock"
 MAX_RESPONSE_BYTES, MAX_VALUES = 16 << 20, 1_000_000

@@ -10,13 +10,13 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.host.files import is_file
 from engine.integrations.docker import client
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.inventory import COMPOSE
 from engine.integrations.docker.read import inspect_at, list_at
 from engine.integrations.docker.state import ID_DIGITS
-from engine.platforms.definitions import Definition, DefinitionQueries, query_output
+from engine.observe.host.files import is_file
+from engine.observe.platforms.definitions import Definition, DefinitionQueries, query_output
 
 MAX_COMPOSE_BYTES = 1 << 20
 

@@ -4,7 +4,6 @@ import asyncio
 import time
 from collections.abc import Collection, Sequence
 
-from engine.changes.read.files import FileReader
 from engine.integrations.docker.binding import Compose
 from engine.integrations.docker.read import project_containers
 from engine.integrations.docker.replicas import (
@@ -17,8 +16,9 @@ from engine.integrations.docker.replicas import (
 from engine.integrations.docker.source_lines import may_copy_files, project_files
 from engine.integrations.docker.spec import IMAGE_NAME_LABEL
 from engine.integrations.docker.state import SERVICE, DockerContainer, unix_ms
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.changes.read.files import FileReader
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 MAX_WAIT_S = 120.0
 """The total time in which the dependencies must become healthy."""

@@ -11,21 +11,21 @@ import msgspec
 from engine.core.io.command_output import parse_json_output
 from engine.core.procfs.tcp import TcpState
 from engine.core.quantities import pluralize
-from engine.host import clock, files, identity
-from engine.host.processes import MAX_PROC_BYTES, proc_path, proc_text
-from engine.host.procfs import read_tcp_sockets
 from engine.integrations.docker import client, inventory
 from engine.integrations.docker.read import inspect_at, list_at, start_line
 from engine.integrations.docker.state import unix_ms
-from engine.platforms.discovered import DiscoveryResult
-from engine.platforms.discovery_options import DiscoveryOptions
-from engine.platforms.discovery_tools import (
+from engine.observe.host import clock, files, identity
+from engine.observe.host.processes import MAX_PROC_BYTES, proc_path, proc_text
+from engine.observe.host.procfs import read_tcp_sockets
+from engine.observe.platforms.discovered import DiscoveryResult
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.discovery_tools import (
     DiscoveryTool,
     parse_json_or_none,
     query_or_explain,
 )
-from engine.platforms.names import is_local_host
-from engine.platforms.tool_query import ToolQueryError, query_tool
+from engine.observe.platforms.names import is_local_host
+from engine.observe.platforms.tool_query import ToolQueryError, query_tool
 
 DEFAULT_ADDRESS = "unix:///var/run/docker.sock"
 MAX_CONTAINERS = 512

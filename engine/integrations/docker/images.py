@@ -7,8 +7,8 @@ import msgspec
 
 from engine.integrations.docker.spec import Json
 from engine.integrations.docker.state import ID_DIGITS
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 KEPT_IMAGES = 5
 """The number of images that are tagged for each service."""

@@ -8,9 +8,9 @@ import msgspec
 
 from engine.core.exit_codes import OUT_OF_MEMORY
 from engine.integrations.docker.state import REPLACED_SUFFIX
-from engine.platforms.discovered import DiscoveredService, StartupSettings, kind_of
-from engine.platforms.health_checks import is_health_path
-from engine.platforms.telemetry_names import find_telemetry_names
+from engine.observe.platforms.discovered import DiscoveredService, StartupSettings, kind_of
+from engine.observe.platforms.health_checks import is_health_path
+from engine.observe.platforms.telemetry_names import find_telemetry_names
 
 OWN_PROJECT = "incident-commander"
 """The Compose project that ``connect --install`` creates. The swarm does not monitor itself."""

@@ -11,17 +11,17 @@ from urllib.parse import quote
 
 import msgspec
 
-from engine.host import clock
 from engine.integrations.docker import client
 from engine.integrations.docker.binding import Compose, Docker
-from engine.telemetry.log_commands import (
+from engine.observe.host import clock
+from engine.observe.telemetry.log_commands import (
     READ_BYTES,
     Argv,
     CommandOutput,
     LogOpener,
     command_output,
 )
-from engine.telemetry.logs import LineAssembler
+from engine.observe.telemetry.logs import LineAssembler
 
 RESPONSE_TIMEOUT_S = 30.0
 MAX_CONTAINERS = 64

@@ -1,6 +1,6 @@
 """How ``docker logs`` reports its own errors. No I/O."""
 
-from engine.platforms.log_tools import LogTool
+from engine.observe.platforms.log_tools import LogTool
 
 LOG_TOOL = LogTool(
     "docker",

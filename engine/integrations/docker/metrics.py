@@ -1,6 +1,6 @@
 """How Docker appears in metrics. No I/O."""
 
-from engine.telemetry.metric_conventions import MetricConventions
+from engine.observe.telemetry.metric_conventions import MetricConventions
 
 METRICS = MetricConventions(
     generic_names="docker",

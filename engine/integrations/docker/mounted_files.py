@@ -8,9 +8,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.observer import ContentFormat, Part, PartsReading, WriteAccess
-from engine.changes.read.files import FileReader, FileSignature, digest_text, signature_of
-from engine.changes.read.host.writers import ServiceWriters, only_reads
 from engine.core.io.strict_path import StrictPath
 from engine.core.types import ChangeKind
 from engine.integrations.docker.config_rules import (
@@ -20,6 +17,9 @@ from engine.integrations.docker.config_rules import (
     may_contain_config,
 )
 from engine.integrations.docker.parts import MOUNTED_FILE, RESTORE_KEY
+from engine.observe.changes.observer import ContentFormat, Part, PartsReading, WriteAccess
+from engine.observe.changes.read.files import FileReader, FileSignature, digest_text, signature_of
+from engine.observe.changes.read.host.writers import ServiceWriters, only_reads
 
 MAX_FILES = 64
 """Files of one mount. A directory with more is unlikely to hold only configuration."""

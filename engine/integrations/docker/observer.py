@@ -6,10 +6,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.observer import Observer, Part, PartsReading
-from engine.changes.read.files import FileReader
-from engine.checks.collector import CheckContext, CheckUnavailableError
-from engine.host import files as host_files
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.config_rules import BindMount, bind_mounts
 from engine.integrations.docker.container_data import (
@@ -33,8 +29,12 @@ from engine.integrations.docker.state import (
     matching_container_ids,
     unix_ms,
 )
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.observers import ObserverInputs
+from engine.observe.changes.observer import Observer, Part, PartsReading
+from engine.observe.changes.read.files import FileReader
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError
+from engine.observe.host import files as host_files
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.observers import ObserverInputs
 
 MAX_CACHED_IMAGES = 256
 

@@ -7,15 +7,13 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from engine.changes.observer import ContentFormat, Part
-from engine.changes.undo_risks import DATA_STORE_VERSION, MOUNTS, POSSIBLE_MIGRATION, RIGHTS
 from engine.core.types import ChangeKind
 from engine.integrations.docker.container_data import (
     Volumes,
     has_data_mount,
     is_data_store,
 )
-from engine.integrations.docker.container_rights import rights_of
+from engine.integrations.docker.container_privileges import rights_of
 from engine.integrations.docker.spec import (
     COMPOSE_PREFIX,
     ContainerSpec,
@@ -25,6 +23,8 @@ from engine.integrations.docker.spec import (
     mounts_of,
 )
 from engine.integrations.docker.state import ID_DIGITS
+from engine.observe.changes.observer import ContentFormat, Part
+from engine.observe.changes.undo_risks import DATA_STORE_VERSION, MOUNTS, POSSIBLE_MIGRATION, RIGHTS
 
 RESTORE_KEY = "docker"
 """The key in ``Part.restore`` that says which part of a container's specification a part is."""

@@ -11,10 +11,6 @@ import msgspec
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.lifecycle import UNEXPECTED_EXIT, ActionHold, OrchestratorPhase
-from engine.host import clock, identity
-from engine.host.halted import is_halted
-from engine.host.processes import proc_text
-from engine.host.readings import reading
 from engine.integrations.docker import client
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.replicas import (
@@ -41,13 +37,17 @@ from engine.integrations.docker.state import (
     state_from_docker,
     unix_ms,
 )
-from engine.platforms import tools
-from engine.platforms.accounts import user_name
-from engine.platforms.custom_parameters import replicas_parameter
-from engine.platforms.discovered import UNREACHABLE, one_line
-from engine.platforms.event_stream import EventStream
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.host import clock, identity
+from engine.observe.host.halted import is_halted
+from engine.observe.host.processes import proc_text
+from engine.observe.host.readings import reading
+from engine.observe.platforms import tools
+from engine.observe.platforms.accounts import user_name
+from engine.observe.platforms.custom_parameters import replicas_parameter
+from engine.observe.platforms.discovered import UNREACHABLE, one_line
+from engine.observe.platforms.event_stream import EventStream
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.tools import ActionRefusedError
 
 EXIT_EVENTS_DELAY_MS = 3_000
 """Time that Docker may need to emit all events of a container's exit."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from engine.checks.traffic.recent_output import MAX_LINES, SHOWN_LINES, OutputCommands
+from engine.observe.checks.traffic.recent_output import MAX_LINES, SHOWN_LINES, OutputCommands
 
 MAX_CONTAINERS = 4
 

@@ -18,15 +18,15 @@ from engine.integrations.docker.state import (
     unix_ms,
     was_stopped,
 )
-from engine.topology.mentions import mentioned_addresses
-from engine.topology.proxy.container_records import (
+from engine.observe.topology.mentions import mentioned_addresses
+from engine.observe.topology.proxy.container_records import (
     HOST_NETWORK,
     ContainerMount,
     ContainerRecord,
     ContainerState,
     NetworkLink,
 )
-from engine.topology.proxy.model import Address
+from engine.observe.topology.proxy.model import Address
 
 MAX_VARIABLES, MAX_OUTPUT_CHARS = 512, 1_000
 _HEAP_LIMIT = re.compile(r"max[-_]old[-_]space[-_]size|-Xmx|MaxRAMPercentage|^\w*MEMORY_LIMIT=")

@@ -12,7 +12,6 @@ from types import MappingProxyType
 from typing import NamedTuple
 from urllib.parse import quote
 
-from engine.changes.read.files import FileReader
 from engine.core.lifecycle import ActionHold
 from engine.integrations.docker import api
 from engine.integrations.docker.binding import Compose, Docker
@@ -66,10 +65,11 @@ from engine.integrations.docker.writable_layer import (
     save_files,
     save_layer,
 )
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.read.files import FileReader
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.tools import ActionRefusedError
 
 SWAP_TIMEOUT_S = 60.0
 """Time to replace one container, in addition to its stop timeout."""

@@ -34,10 +34,10 @@ from engine.integrations.docker.state import (
     image_of,
     state_from_docker,
 )
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.tools import ActionRefusedError
 
 CONFIG_TIMEOUT_S = 15.0
 UP_TIMEOUT_S = 180.0

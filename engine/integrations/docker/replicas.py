@@ -4,12 +4,6 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import (
-    MAX_FINDINGS,
-    OrchestratorFinding,
-    OrchestratorFindingKind,
-)
-from engine.consensus.cluster.replica_status import MAX_REPLICAS, ReplicaHealth, ReplicaStatus
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS
 from engine.integrations.docker.spec import IMAGE_NAME_LABEL
 from engine.integrations.docker.state import (
@@ -20,6 +14,12 @@ from engine.integrations.docker.state import (
     unix_ms,
     was_stopped,
 )
+from engine.observe.fleet.findings import (
+    MAX_FINDINGS,
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+)
+from engine.observe.fleet.replica_status import MAX_REPLICAS, ReplicaHealth, ReplicaStatus
 
 DEPENDS_ON = "com.docker.compose.depends_on"
 LONG_RUN_MS = 300_000

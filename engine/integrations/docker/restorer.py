@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from engine.changes.read.files import FileReader
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.docker.change import restart
 from engine.integrations.docker.container_data import (
@@ -33,11 +32,12 @@ from engine.integrations.docker.spec import ContainerSpec, name_of
 from engine.integrations.docker.state import ID_DIGITS
 from engine.integrations.docker.swap import StopWatch
 from engine.integrations.docker.validators import validation_command
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.restorer import PartChange, Restorer
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.read.files import FileReader
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.restorer import PartChange, Restorer
+from engine.observe.platforms.tools import ActionRefusedError
 
 VALIDATION_TIMEOUT_S = 60.0
 

@@ -4,8 +4,6 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from engine.changes.observer import Part
-from engine.changes.read.files import FileReader
 from engine.integrations.docker.parts import IMAGE, RESTORE_KEY, VARIABLES
 from engine.integrations.docker.pins import (
     CONFIG_FILES_LABEL,
@@ -13,6 +11,8 @@ from engine.integrations.docker.pins import (
     WORKING_DIR_LABEL,
 )
 from engine.integrations.docker.state import ID_DIGITS
+from engine.observe.changes.observer import Part
+from engine.observe.changes.read.files import FileReader
 
 MAX_FILES, MAX_LINES, MAX_VALUES = 16, 3, 16
 MAX_LINE_CHARS = 2_000

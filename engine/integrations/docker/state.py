@@ -14,8 +14,8 @@ from engine.core.io.bounded_json import gc_paused
 from engine.core.lifecycle import UNKNOWN_START_MS, ActionHold, ContainerHealth, OrchestratorPhase
 from engine.core.types import ChangeInitiator as Who
 from engine.integrations.docker.binding import Compose, Docker
-from engine.platforms.observed_state import ObservedState
-from engine.platforms.status_parsing import MAX_RELEASE
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.platforms.status_parsing import MAX_RELEASE
 
 PROJECT = "com.docker.compose.project"
 SERVICE = "com.docker.compose.service"

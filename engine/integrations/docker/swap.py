@@ -9,13 +9,13 @@ import tempfile
 from collections.abc import Awaitable, Callable, Iterable
 from typing import NamedTuple
 
-from engine.host import clock
 from engine.integrations.docker.images import copy_name
 from engine.integrations.docker.state import ID_DIGITS, PROJECT, REPLACED_SUFFIX, DockerContainer
 from engine.integrations.docker.stops import shows_other_stop
 from engine.integrations.docker.writable_layer import COPY_TIMEOUT_S
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
+from engine.observe.host import clock
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
 
 _SWAP = """
 old=$1 name=$2 temporary=$3 aside=$4 is_kept=$5 copy=$7 copy_s=$8 started=$9

@@ -5,9 +5,13 @@ from collections.abc import Iterable
 from itertools import islice
 from pathlib import PurePosixPath
 
-from engine.host import files
-from engine.host.processes import arguments_of, path_in_root, proc_link
-from engine.topology.proxy.container_records import ContainerMount, ContainerRecord, UnusedVolume
+from engine.observe.host import files
+from engine.observe.host.processes import arguments_of, path_in_root, proc_link
+from engine.observe.topology.proxy.container_records import (
+    ContainerMount,
+    ContainerRecord,
+    UnusedVolume,
+)
 
 MAX_DIRECTORIES, MAX_ENTRIES, MIN_SHARED = 64, 256, 3
 _ANONYMOUS = re.compile(r"[\da-f]{64}")

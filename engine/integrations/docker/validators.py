@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from itertools import pairwise
 
-from engine.changes.host.servers import SERVERS, Server, server_of
+from engine.observe.changes.host.servers import SERVERS, Server, server_of
 
 
 def validation_command(entrypoint: Sequence[str], command: Sequence[str]) -> tuple[str, ...]:

@@ -13,17 +13,17 @@ from urllib.parse import quote
 
 from msgspec.structs import replace
 
-from engine.host import clock
-from engine.host.identity import is_root
-from engine.host.readings import reading
-from engine.host.users import User
 from engine.integrations.docker import client
 from engine.integrations.docker.container_reader import MAX_RESPONSE_BYTES, own_socket
 from engine.integrations.docker.log_stream import FrameDecoder
-from engine.topology.proxy.container_records import ContainerRecord
-from engine.walk.model import PathProblem, PathTest, WalkedService
-from engine.walk.read.paths import examine_mount
-from engine.walk.read.platforms import (
+from engine.observe.host import clock
+from engine.observe.host.identity import is_root
+from engine.observe.host.readings import reading
+from engine.observe.host.users import User
+from engine.observe.topology.proxy.container_records import ContainerRecord
+from engine.observe.walk.model import PathProblem, PathTest, WalkedService
+from engine.observe.walk.read.paths import examine_mount
+from engine.observe.walk.read.platforms import (
     MAX_LINES,
     TOOL_TIMEOUT_S,
     LastStart,
@@ -31,7 +31,7 @@ from engine.walk.read.platforms import (
     WalkPlatform,
     query_tool,
 )
-from engine.walk.repairs import Repair
+from engine.observe.walk.repairs import Repair
 
 MAX_CONTAINERS, MAX_START_LINES = 2, 80
 CRASH_SPAN_S = 10

@@ -18,8 +18,8 @@ from engine.integrations.docker.images import copy_name
 from engine.integrations.docker.inventory import OWN_LABEL
 from engine.integrations.docker.spec import Json
 from engine.integrations.docker.state import ONE_OFF, PROJECT
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 COPY_TIMEOUT_S = 120.0
 """Time for one step of saving the files of a container."""

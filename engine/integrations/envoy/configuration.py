@@ -5,10 +5,10 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from engine.topology.proxy.audience import audience_of
-from engine.topology.proxy.directives import ConfigSource, Directive
-from engine.topology.proxy.documents import parse_document
-from engine.topology.proxy.model import (
+from engine.observe.topology.proxy.audience import audience_of
+from engine.observe.topology.proxy.directives import ConfigSource, Directive
+from engine.observe.topology.proxy.documents import parse_document
+from engine.observe.topology.proxy.model import (
     Location,
     ProxyConfig,
     RouteKind,

@@ -1,6 +1,6 @@
 """How Envoy appears in metrics. No I/O."""
 
-from engine.telemetry.metric_conventions import MetricConventions, RequestFamily, Viewpoint
+from engine.observe.telemetry.metric_conventions import MetricConventions, RequestFamily, Viewpoint
 
 METRICS = MetricConventions(
     rank=90,  # Meshes and gateways that are built on Envoy have better metrics of their own.

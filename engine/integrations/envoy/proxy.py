@@ -2,6 +2,6 @@
 
 from engine.integrations.envoy.configuration import parse
 from engine.integrations.envoy.server import SERVER
-from engine.topology.proxy.programs import ProxyProgram
+from engine.observe.topology.proxy.programs import ProxyProgram
 
 PROXY = ProxyProgram(parse, SERVER.file_options, ("/etc/envoy/envoy.yaml",))

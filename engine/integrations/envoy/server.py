@@ -1,7 +1,7 @@
 """How Envoy finds and checks its configuration. No I/O."""
 
-from engine.changes.host.servers import Server
 from engine.integrations.envoy import INTEGRATION
+from engine.observe.changes.host.servers import Server
 
 SERVER = Server(
     name="envoy",

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
-from engine.checks.collector import Collector, ServiceTarget
 from engine.integrations.haproxy.runtime import server_collectors
+from engine.observe.checks.collector import Collector, ServiceTarget
 
 COLLECTORS: Callable[[Sequence[ServiceTarget]], Iterable[Collector]] = server_collectors

@@ -11,11 +11,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.topology.proxy.audience import Audience, audience_of
-from engine.topology.proxy.directives import ConfigSource, Directive, require_count
-from engine.topology.proxy.guards import Guard
-from engine.topology.proxy.host_rules import HostGuard, HostRule, hosts_of
-from engine.topology.proxy.model import (
+from engine.observe.topology.proxy.audience import Audience, audience_of
+from engine.observe.topology.proxy.directives import ConfigSource, Directive, require_count
+from engine.observe.topology.proxy.guards import Guard
+from engine.observe.topology.proxy.host_rules import HostGuard, HostRule, hosts_of
+from engine.observe.topology.proxy.model import (
     ALL_CLIENTS,
     MAX_LOCATIONS,
     Address,

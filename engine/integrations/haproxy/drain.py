@@ -9,7 +9,6 @@ import asyncio
 import re
 from collections.abc import Callable, Sequence
 
-from engine.checks.traffic_readings import ProxyServer
 from engine.consensus.cluster.generic_actions import parameter_of
 from engine.core.types import GenericAction
 from engine.integrations.haproxy.runtime import (
@@ -19,8 +18,9 @@ from engine.integrations.haproxy.runtime import (
     read_use,
     send_command,
 )
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.traffic_readings import ProxyServer
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.handler import ActionHandler
 
 WATCH_S = 1.0

@@ -2,7 +2,7 @@
 
 import re
 
-from engine.checks.traffic.log_fields import (
+from engine.observe.checks.traffic.log_fields import (
     ABANDONED,
     BAD_GATEWAY,
     BAD_REQUEST,

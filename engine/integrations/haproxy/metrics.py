@@ -1,6 +1,6 @@
 """How HAProxy appears in metrics. No I/O."""
 
-from engine.telemetry.metric_conventions import MetricConventions, RequestFamily, Viewpoint
+from engine.observe.telemetry.metric_conventions import MetricConventions, RequestFamily, Viewpoint
 
 METRICS = MetricConventions(
     rank=30,

@@ -6,15 +6,15 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
-from engine.checks.traffic.read.processes import process_tree, web_server_of
-from engine.checks.traffic_readings import ProxyServer
-from engine.host.effects import ConnectionTest
-from engine.host.local import HOST
-from engine.host.processes import path_in_root, proc_link, status_numbers
-from engine.host.readings import reading
-from engine.host.sockets import Endpoint
-from engine.topology.proxy.read import config_of_processes
+from engine.observe.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.observe.checks.traffic.read.processes import process_tree, web_server_of
+from engine.observe.checks.traffic_readings import ProxyServer
+from engine.observe.host.effects import ConnectionTest
+from engine.observe.host.local import HOST
+from engine.observe.host.processes import path_in_root, proc_link, status_numbers
+from engine.observe.host.readings import reading
+from engine.observe.host.sockets import Endpoint
+from engine.observe.topology.proxy.read import config_of_processes
 
 TIMEOUT_S = 2.0
 MAX_REPLY_BYTES = 1 << 20

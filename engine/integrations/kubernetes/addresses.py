@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from engine.integrations.kubernetes.diagnosis.sites import LITERAL_PREFIX
-from engine.platforms.discovered import ANY_MACHINE, ExposedAddress, ExposureKind
-from engine.platforms.health_checks import is_health_path
+from engine.observe.platforms.discovered import ANY_MACHINE, ExposedAddress, ExposureKind
+from engine.observe.platforms.health_checks import is_health_path
 
 HTTP, HTTPS = 80, 443
 MAX_NODES = 2

@@ -5,10 +5,10 @@ import shlex
 from collections.abc import Sequence
 from typing import ClassVar, Literal
 
-from engine.changes.model import Change
 from engine.core.types import Action, ChangeKind, RestartService, SetParameter
-from engine.platforms.base_binding import OrchestratorBinding, no_line
-from engine.platforms.names import MaxReplicas, check_name
+from engine.observe.changes.model import Change
+from engine.observe.platforms.base_binding import OrchestratorBinding, no_line
+from engine.observe.platforms.names import MaxReplicas, check_name
 
 _OBJECT_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _CONTEXT = re.compile(r"([^\s\x00-\x1f\x7f-][^\s\x00-\x1f\x7f]{0,511})?")

@@ -9,8 +9,8 @@ from engine.integrations.kubernetes.argo_rollouts import with_referenced_templat
 from engine.integrations.kubernetes.changes.objects import pod_template
 from engine.integrations.kubernetes.inventory import is_user_workload
 from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
-from engine.platforms.discovered import kind_of
-from engine.platforms.workload_watch import Candidate
+from engine.observe.platforms.discovered import kind_of
+from engine.observe.platforms.workload_watch import Candidate
 
 PLURALS = {
     "Deployment": "deployments",

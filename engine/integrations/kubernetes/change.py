@@ -37,10 +37,10 @@ from engine.integrations.kubernetes.startup import (
     measured_startup_ms,
     step_ms,
 )
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.tools import ActionRefusedError
 
 ROLLOUT_TIMEOUT_S = 120
 """Timeout for each step of a rollout. It is extended if pods need longer or are allowed to."""

@@ -9,17 +9,22 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from engine.checks.host import load, memory
-from engine.checks.host.lasting import LastingFindings
-from engine.checks.host.load import LoadReading, ServiceLoad, load_findings
-from engine.checks.host.memory import MemoryReading, OomKillTracker, ServiceMemory, memory_findings
-from engine.checks.host.services import SERVICE_DOWN
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.core.quantities import pluralize
 from engine.integrations.kubernetes.metrics import PODS, RESTARTS
-from engine.telemetry.promql import labels
-from engine.telemetry.promql.answers import Labels, Sample
-from engine.telemetry.promql.exporters.base import (
+from engine.observe.checks.host import load, memory
+from engine.observe.checks.host.lasting import LastingFindings
+from engine.observe.checks.host.load import LoadReading, ServiceLoad, load_findings
+from engine.observe.checks.host.memory import (
+    MemoryReading,
+    OomKillTracker,
+    ServiceMemory,
+    memory_findings,
+)
+from engine.observe.checks.host.services import SERVICE_DOWN
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.observe.telemetry.promql import labels
+from engine.observe.telemetry.promql.answers import Labels, Sample
+from engine.observe.telemetry.promql.exporters.base import (
     ExporterChecks,
     FleetView,
     ObjectReading,
@@ -27,14 +32,14 @@ from engine.telemetry.promql.exporters.base import (
     formula,
     readings_by,
 )
-from engine.telemetry.promql.exporters.containers import (
+from engine.observe.telemetry.promql.exporters.containers import (
     CPU_TIME,
     WORKING_SET,
     container_labels,
     real_containers,
 )
-from engine.telemetry.promql.exporters.hosts import CRITICAL_MS, WARNING_MS
-from engine.telemetry.promql.naming import first_value
+from engine.observe.telemetry.promql.exporters.hosts import CRITICAL_MS, WARNING_MS
+from engine.observe.telemetry.promql.naming import first_value
 
 DOWN_MS = 60_000
 """How long a workload must have no ready replica. The strategy Recreate causes a shorter gap."""

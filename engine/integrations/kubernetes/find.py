@@ -24,14 +24,14 @@ from engine.integrations.kubernetes.settings import (
     config_maps_in,
     uses_config_maps,
 )
-from engine.platforms.discovered import DiscoveredService, DiscoveryResult
-from engine.platforms.discovery_options import DiscoveryOptions, KubeContext
-from engine.platforms.discovery_tools import (
+from engine.observe.platforms.discovered import DiscoveredService, DiscoveryResult
+from engine.observe.platforms.discovery_options import DiscoveryOptions, KubeContext
+from engine.observe.platforms.discovery_tools import (
     DiscoveryTool,
     missing,
     parse_json_or_none,
 )
-from engine.platforms.tool_query import ToolOutput, ToolQueryError, query_tool
+from engine.observe.platforms.tool_query import ToolOutput, ToolQueryError, query_tool
 
 KUBECTL = DiscoveryTool(
     "kubernetes",

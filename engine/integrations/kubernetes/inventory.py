@@ -18,9 +18,9 @@ from engine.integrations.kubernetes.settings import (
     pod_startup_settings,
     texts_in,
 )
-from engine.platforms.discovered import DiscoveredService, kind_of
-from engine.platforms.discovery_options import KubeContext
-from engine.platforms.telemetry_names import find_telemetry_names
+from engine.observe.platforms.discovered import DiscoveredService, kind_of
+from engine.observe.platforms.discovery_options import KubeContext
+from engine.observe.platforms.telemetry_names import find_telemetry_names
 
 KINDS = (
     "deployments.apps,statefulsets.apps,daemonsets.apps,cronjobs.batch,jobs.batch,"

@@ -21,7 +21,7 @@ from engine.integrations.kubernetes.diagnosis.state import (
 from engine.integrations.kubernetes.log_selection import choose_log_pod
 from engine.integrations.kubernetes.releases import release_of
 from engine.integrations.kubernetes.startup import has_failed_container
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 
 JOB_KINDS = "cronjobs.batch,jobs.batch,pods"
 _PER_JOB_LABELS = frozenset({"controller-uid", "job-name"})

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from engine.integrations.kubernetes.binding import Kubernetes
-from engine.telemetry.log_commands import Argv, LogOpener
+from engine.observe.telemetry.log_commands import Argv, LogOpener
 
 
 def _opener(binding: Kubernetes, _argv: Argv, chosen: Callable[[], str] | None) -> LogOpener | None:

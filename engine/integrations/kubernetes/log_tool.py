@@ -1,6 +1,6 @@
 """How ``kubectl logs`` reports its own errors. No I/O."""
 
-from engine.platforms.log_tools import LogTool
+from engine.observe.platforms.log_tools import LogTool
 
 HARMLESS_PREFIXES = (b"Found ", b"Default")
 """Prefixes of kubectl's messages about which pod and container it selected."""

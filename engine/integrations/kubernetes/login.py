@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from engine.integrations.kubernetes.kubectl_errors import needs_login
-from engine.platforms.discovered import UNREACHABLE
-from engine.platforms.discovery_options import KubeContext
+from engine.observe.platforms.discovered import UNREACHABLE
+from engine.observe.platforms.discovery_options import KubeContext
 
 _LOGINS = {
     "aws": "aws sso login",

@@ -1,6 +1,6 @@
 """How Kubernetes appears in metrics. No I/O."""
 
-from engine.telemetry.metric_conventions import MetricConventions
+from engine.observe.telemetry.metric_conventions import MetricConventions
 
 PODS, RESTARTS = "kube_pod_info", "kube_pod_container_status_restarts_total"
 

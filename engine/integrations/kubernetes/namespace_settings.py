@@ -6,10 +6,10 @@ from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import WatchedNamespace
 from engine.core.codec import digest_of, encode
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.label_selectors import matches, parse_selector
+from engine.observe.fleet.manifest import WatchedNamespace
 
 IGNORE_LABEL = "incident-commander/ignore"
 """A workload on which this label is ``true`` is never discovered."""

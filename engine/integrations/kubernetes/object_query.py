@@ -10,8 +10,8 @@ import msgspec
 from engine.core.redaction import redact_configuration
 from engine.integrations.kubernetes import object_text
 from engine.integrations.kubernetes.binding import Kubernetes
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import StateUnavailableError
 from engine.stream.queries import Diagnostics, KubernetesQuery, QueryFailed
 
 KUBECTL_TIMEOUT_S = 15.0

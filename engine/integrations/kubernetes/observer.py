@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from engine.changes.observer import Observer
 from engine.integrations.kubernetes.changes.observer import kubernetes_observers
-from engine.platforms.observers import ObserverInputs
+from engine.observe.changes.observer import Observer
+from engine.observe.platforms.observers import ObserverInputs
 
 
 def _observers(inputs: ObserverInputs) -> Sequence[Observer]:

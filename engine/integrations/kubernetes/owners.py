@@ -4,14 +4,14 @@ import shlex
 from collections.abc import Mapping
 from typing import Any
 
-from engine.changes.observer import ChangeOwner
-from engine.consensus.cluster.findings import (
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.observe.changes.observer import ChangeOwner
+from engine.observe.fleet.findings import (
     OrchestratorFinding,
     explanation_for,
     remedy_for_finding,
 )
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.platforms.owner_advice import OwnerAdvice
+from engine.observe.platforms.owner_advice import OwnerAdvice
 
 HELM, ARGO_CD, FLUX = "helm", "argo-cd", "flux"
 TOOL_NAMES = {HELM: "Helm", ARGO_CD: "Argo CD", FLUX: "Flux"}

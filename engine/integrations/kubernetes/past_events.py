@@ -3,16 +3,16 @@
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.telemetry.adapters.log_prefixes import seconds_of
-from engine.telemetry.context import ChangeEvent
-from engine.telemetry.platform_history import (
+from engine.observe.telemetry.adapters.log_prefixes import seconds_of
+from engine.observe.telemetry.context import ChangeEvent
+from engine.observe.telemetry.platform_history import (
     STARTED,
     ContainerEventHistory,
     PastEvents,
     match_service,
 )
-from engine.telemetry.records import LogRecord
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.records import LogRecord
+from engine.observe.telemetry.service_names import ServiceNames
 
 
 class _Object(msgspec.Struct):

@@ -5,7 +5,6 @@ from typing import Any
 
 import msgspec
 
-from engine.changes.observer import ChangeOwner
 from engine.core.types import Action, RedeployRelease, RestartService
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.diagnosis.state import (
@@ -27,6 +26,7 @@ from engine.integrations.kubernetes.releases import (
     without_template_hash,
 )
 from engine.integrations.kubernetes.rollouts import Rollout
+from engine.observe.changes.observer import ChangeOwner
 
 OWN_FIELD_MANAGER = "incident-commander"
 UNPROVEN_MS = 600_000

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 import msgspec
 import structlog
 
-from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.core.installation import COMMAND
 from engine.core.lifecycle import OrchestratorPhase
 from engine.integrations.kubernetes.binding import Kubernetes
@@ -35,11 +34,12 @@ from engine.integrations.kubernetes.rollouts import (
 )
 from engine.integrations.kubernetes.startup import measured_startup_ms
 from engine.integrations.kubernetes.versions import listed_versions
-from engine.platforms import tools
-from engine.platforms.custom_parameters import replicas_parameter
-from engine.platforms.event_stream import EventStream
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.fleet.findings import OrchestratorFinding
+from engine.observe.platforms import tools
+from engine.observe.platforms.custom_parameters import replicas_parameter
+from engine.observe.platforms.event_stream import EventStream
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.tools import ActionRefusedError
 
 if TYPE_CHECKING:
     from engine.integrations.kubernetes.watch.namespace import NamespaceCache

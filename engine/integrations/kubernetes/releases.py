@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from engine.integrations.kubernetes.diagnosis.state import Template
-from engine.platforms.status_parsing import MAX_RELEASE
+from engine.observe.platforms.status_parsing import MAX_RELEASE
 
 RESTARTED = "kubectl.kubernetes.io/restartedAt"
 DIGEST_DIGITS = 8

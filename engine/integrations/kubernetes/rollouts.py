@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.core.io.bounded_json import gc_paused
 from engine.core.lifecycle import OrchestratorPhase
 from engine.core.types import ChangeInitiator as Who
@@ -32,7 +31,8 @@ from engine.integrations.kubernetes.workloads import (
     NonDeploymentObject,
     as_rollouts,
 )
-from engine.platforms.observed_state import ObservedState
+from engine.observe.fleet.manifest import ReleaseChange
+from engine.observe.platforms.observed_state import ObservedState
 
 TERMINAL_PHASES = frozenset({"Failed", "Succeeded"})
 """Phases of pods that have stopped running and get replaced."""

@@ -9,7 +9,7 @@ import tomlkit
 
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.namespace_settings import MAX_NAMESPACES, KubernetesConfig
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.platforms.discovered import DiscoveredService
 
 _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 

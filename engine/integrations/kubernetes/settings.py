@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from engine.platforms.discovered import StartupSettings
+from engine.observe.platforms.discovered import StartupSettings
 
 NODE = "_node"
 """A placeholder for the host of the pod's own node. No service can have this name."""

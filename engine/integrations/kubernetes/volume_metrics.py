@@ -5,14 +5,14 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from engine.checks.host import disks
-from engine.checks.host.disks import DiskEvaluator, Mount
-from engine.checks.model import CheckFinding
-from engine.telemetry.promql import labels
-from engine.telemetry.promql.answers import Labels, Sample
-from engine.telemetry.promql.exporters.base import ExporterChecks, FleetView, readings_by
-from engine.telemetry.promql.exporters.hosts import disk_signals, filesystem_of
-from engine.telemetry.promql.naming import first_value
+from engine.observe.checks.host import disks
+from engine.observe.checks.host.disks import DiskEvaluator, Mount
+from engine.observe.checks.model import CheckFinding
+from engine.observe.telemetry.promql import labels
+from engine.observe.telemetry.promql.answers import Labels, Sample
+from engine.observe.telemetry.promql.exporters.base import ExporterChecks, FleetView, readings_by
+from engine.observe.telemetry.promql.exporters.hosts import disk_signals, filesystem_of
+from engine.observe.telemetry.promql.naming import first_value
 
 
 class VolumeChecks(ExporterChecks):

@@ -9,9 +9,9 @@ from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.candidates import PLURALS, candidates_in
 from engine.integrations.kubernetes.namespace_settings import KubernetesConfig
 from engine.integrations.kubernetes.watch.namespace import NamespaceCache, namespace_cache
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
-from engine.platforms.workload_watch import Candidate, WorkloadKey, WorkloadSource
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
+from engine.observe.platforms.workload_watch import Candidate, WorkloadKey, WorkloadSource
 
 MAX_LIST_AGE_S = 20.0
 """Interval of the lists of a kind of workload that the account may not watch."""

@@ -4,7 +4,7 @@ import json
 import re
 from typing import Any
 
-from engine.checks.datastores.profile import Admission
+from engine.observe.checks.datastores.profile import Admission
 
 MAX_ROW_BYTES = 4_096
 _MARIADB_ROOT = re.compile(rb"localhost.{0,2}root.{0,4}(?=\{\")", re.DOTALL)

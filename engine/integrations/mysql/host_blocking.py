@@ -3,6 +3,6 @@
 import re
 
 from engine.integrations.mysql import INTEGRATION
-from engine.telemetry.host_blocking import HostBlocking
+from engine.observe.telemetry.host_blocking import HostBlocking
 
 HOST_BLOCKING = HostBlocking(INTEGRATION.ports, re.compile(rb"(?s).\0\0\0\n\d+\.\d"))

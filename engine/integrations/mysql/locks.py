@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.checks.datastores.sessions import LockKind, Session
+from engine.observe.checks.datastores.sessions import LockKind, Session
 
 _WRITES = {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO"}
 _ALTERS = {"SHARED_UPGRADABLE", "SHARED_NO_WRITE"}

@@ -1,7 +1,7 @@
 """How MySQL finds its configuration. No I/O."""
 
-from engine.changes.host.servers import Server
 from engine.integrations.mysql import INTEGRATION
+from engine.observe.changes.host.servers import Server
 
 SERVER = Server(
     name="mysql",

@@ -5,17 +5,22 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from engine.checks.collector import Collector
-from engine.checks.datastores.accounts import ACCOUNT_NAME
-from engine.checks.datastores.profile import Admission, ClientTarget, ServerProcess, SetupPassword
-from engine.checks.datastores.read.access import Login, StoreAccess
-from engine.checks.datastores.read.driver import Schemas, StoreDriver, consented_logins
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.integrations.mysql.read.admission import root_admission
 from engine.integrations.mysql.read.collector import MysqlCollector
 from engine.integrations.mysql.read.connection import MysqlConnection
 from engine.integrations.mysql.read.image import image_root_password
 from engine.integrations.mysql.read.schemas import read_schemas
+from engine.observe.checks.collector import Collector
+from engine.observe.checks.datastores.accounts import ACCOUNT_NAME
+from engine.observe.checks.datastores.profile import (
+    Admission,
+    ClientTarget,
+    ServerProcess,
+    SetupPassword,
+)
+from engine.observe.checks.datastores.read.access import Login, StoreAccess
+from engine.observe.checks.datastores.read.driver import Schemas, StoreDriver, consented_logins
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
 
 _USERS = (f"'{ACCOUNT_NAME}'@'localhost'", f"'{ACCOUNT_NAME}'@'127.0.0.1'")
 

@@ -1,8 +1,8 @@
 """The checks that mysqld_exporter feeds. No I/O."""
 
-from engine.checks.datastores.settings import StoreType
-from engine.telemetry.promql.exporters.base import formula
-from engine.telemetry.promql.exporters.stores import SQL_CHECKS, SqlChecks, nonzero
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.telemetry.promql.exporters.base import formula
+from engine.observe.telemetry.promql.exporters.stores import SQL_CHECKS, SqlChecks, nonzero
 
 
 class MysqlChecks(SqlChecks):

@@ -1,5 +1,5 @@
 """The names of MySQL and MariaDB in images, packages and units."""
 
-from engine.platforms.discovered import StoreNames
+from engine.observe.platforms.discovered import StoreNames
 
 STORE_NAMES = StoreNames(("mysql", "mysqld", "mariadb", "mariadbd"), "datastore")

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Mapping
 from itertools import takewhile
 from typing import NamedTuple
 
-from engine.topology.patterns import search_pattern
-from engine.topology.proxy.audience import Audience, audience_of
-from engine.topology.proxy.directives import Directive
-from engine.topology.proxy.model import ALL_CLIENTS, MAX_LOCATIONS
+from engine.observe.topology.patterns import search_pattern
+from engine.observe.topology.proxy.audience import Audience, audience_of
+from engine.observe.topology.proxy.directives import Directive
+from engine.observe.topology.proxy.model import ALL_CLIENTS, MAX_LOCATIONS
 
 MAX_CHAINED_MAPS, MAX_VALUE_CHARS = 4, 256
 _OUTSIDER = "198.19.231.87"

@@ -2,7 +2,7 @@
 
 import re
 
-from engine.walk.routes import CachedAddress
+from engine.observe.walk.routes import CachedAddress
 
 CACHED_ADDRESS = CachedAddress(
     re.compile(

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from engine.integrations.nginx.access import NginxAccess
 from engine.integrations.nginx.routes import locations, servers_at, upstream_groups
-from engine.topology.proxy.directives import ConfigSource, Directive, require_depth
-from engine.topology.proxy.model import (
+from engine.observe.topology.proxy.directives import ConfigSource, Directive, require_depth
+from engine.observe.topology.proxy.model import (
     AccessLog,
     Binding,
     Location,

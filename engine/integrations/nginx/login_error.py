@@ -2,7 +2,7 @@
 
 import re
 
-from engine.walk.logins import LoginError
+from engine.observe.walk.logins import LoginError
 
 LOGIN_ERROR = LoginError(
     re.compile(

@@ -2,7 +2,7 @@
 
 from engine.integrations.nginx.configuration import parse
 from engine.integrations.nginx.server import SERVER
-from engine.topology.proxy.programs import ProxyProgram
+from engine.observe.topology.proxy.programs import ProxyProgram
 
 _FILES = (
     "/etc/nginx/nginx.conf",

@@ -9,10 +9,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.integrations.nginx.access import NginxAccess
-from engine.topology.patterns import search_pattern
-from engine.topology.proxy.directives import Directive
-from engine.topology.proxy.matching import rules_for
-from engine.topology.proxy.model import (
+from engine.observe.topology.patterns import search_pattern
+from engine.observe.topology.proxy.directives import Directive
+from engine.observe.topology.proxy.matching import rules_for
+from engine.observe.topology.proxy.model import (
     MAX_LOCATIONS,
     UNREAD_PATHS,
     Address,

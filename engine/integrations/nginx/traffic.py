@@ -1,6 +1,6 @@
 """How nginx logs requests and rejects a client. No I/O."""
 
-from engine.checks.traffic.conventions import BlockRules, TrafficConventions
+from engine.observe.checks.traffic.conventions import BlockRules, TrafficConventions
 
 TRAFFIC = TrafficConventions(
     how_to_enable="Set access_log in its configuration",

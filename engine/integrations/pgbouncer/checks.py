@@ -1,5 +1,5 @@
 """The check of PgBouncer. The diagnosis uses it too, so general code defines it. No I/O."""
 
-from engine.checks.datastores.connections import POOL_EXHAUSTED
+from engine.observe.checks.datastores.connections import POOL_EXHAUSTED
 
 CHECKS = (POOL_EXHAUSTED,)

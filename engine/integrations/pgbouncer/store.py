@@ -3,18 +3,18 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from engine.checks.collector import Collector
-from engine.checks.datastores.pooling import PoolerSource
-from engine.checks.datastores.profile import Admission, ClientTarget, ServerProcess
-from engine.checks.datastores.read.access import Login, StoreAccess
-from engine.checks.datastores.read.driver import StoreDriver
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.integrations.pgbouncer.read.collector import (
     CONSOLE,
     Console,
     PgbouncerCollector,
     Poolers,
 )
+from engine.observe.checks.collector import Collector
+from engine.observe.checks.datastores.pooling import PoolerSource
+from engine.observe.checks.datastores.profile import Admission, ClientTarget, ServerProcess
+from engine.observe.checks.datastores.read.access import Login, StoreAccess
+from engine.observe.checks.datastores.read.driver import StoreDriver
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
 
 
 class PgbouncerDriver(StoreDriver):

@@ -1,6 +1,6 @@
 """The names of PgBouncer in images, packages and units."""
 
-from engine.platforms.discovered import StoreNames
+from engine.observe.platforms.discovered import StoreNames
 
 # A pooler has the kind of the database whose protocol it speaks. The checks tell the two apart.
 STORE_NAMES = StoreNames(("pgbouncer",), "postgres")

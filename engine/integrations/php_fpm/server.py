@@ -1,7 +1,7 @@
 """How PHP-FPM finds and checks its configuration. No I/O."""
 
-from engine.changes.host.servers import Loading, Server
 from engine.integrations.php_fpm import INTEGRATION
+from engine.observe.changes.host.servers import Loading, Server
 
 SERVER = Server(
     name="php-fpm",

@@ -3,10 +3,10 @@
 import shlex
 from typing import ClassVar
 
-from engine.changes.host.launch import HostService
 from engine.core.types import Action, RestartService
-from engine.platforms.base_binding import OrchestratorBinding, no_line
-from engine.platforms.names import USER_NAME, check_name
+from engine.observe.changes.host.launch import HostService
+from engine.observe.platforms.base_binding import OrchestratorBinding, no_line
+from engine.observe.platforms.names import USER_NAME, check_name
 
 
 class Pm2(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="pm2"):

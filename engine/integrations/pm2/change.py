@@ -4,8 +4,8 @@ from engine.core.types import Action, RestartService
 from engine.integrations.pm2.binding import Pm2
 from engine.integrations.pm2.client import DaemonDownError, call_pm2, list_applications
 from engine.integrations.pm2.state import in_namespace
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 
 RESTART_TIMEOUT_S = 120.0
 

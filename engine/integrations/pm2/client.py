@@ -11,13 +11,13 @@ import struct
 
 import msgspec
 
-from engine.host import files
-from engine.host.processes import proc_path
-from engine.host.readings import reading
 from engine.integrations.pm2.binding import pm2_line
 from engine.integrations.pm2.state import Pm2Instance
-from engine.platforms.accounts import account_of, may_report
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.host import files
+from engine.observe.host.processes import proc_path
+from engine.observe.host.readings import reading
+from engine.observe.platforms.accounts import account_of, may_report
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 TIMEOUT_S = 5.0
 MAX_REPLY_BYTES = 16 << 20

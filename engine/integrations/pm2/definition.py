@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from engine.integrations.pm2.binding import Pm2
 from engine.integrations.pm2.client import daemon_started_ns
 from engine.integrations.pm2.find import is_deleted
-from engine.platforms.definitions import Definition, DefinitionQueries
+from engine.observe.platforms.definitions import Definition, DefinitionQueries
 
 
 async def _read(binding: Pm2) -> Definition:

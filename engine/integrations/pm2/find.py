@@ -11,9 +11,6 @@ import msgspec
 from engine.core.io.service_files import read_end
 from engine.core.lifecycle import OrchestratorPhase
 from engine.core.quantities import pluralize
-from engine.host import files
-from engine.host.processes import parent_of
-from engine.host.readings import reading
 from engine.integrations.pm2.binding import Pm2
 from engine.integrations.pm2.client import (
     MAX_REPLY_BYTES,
@@ -28,12 +25,20 @@ from engine.integrations.pm2.state import (
     in_namespace,
 )
 from engine.integrations.systemd.unit_files import parse_unit
-from engine.platforms.accounts import account_of, user_name
-from engine.platforms.discovered import DiscoveredLog, DiscoveredService, DiscoveryResult, one_line
-from engine.platforms.discovery_options import DiscoveryOptions
-from engine.platforms.host_sockets import HostSockets
-from engine.platforms.observed_state import StateUnavailableError
-from engine.topology.model import Omission
+from engine.observe.host import files
+from engine.observe.host.processes import parent_of
+from engine.observe.host.readings import reading
+from engine.observe.platforms.accounts import account_of, user_name
+from engine.observe.platforms.discovered import (
+    DiscoveredLog,
+    DiscoveredService,
+    DiscoveryResult,
+    one_line,
+)
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.host_sockets import HostSockets
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.topology.model import Omission
 
 MAX_DAEMONS = 256
 ENABLED_UNITS = Path("/etc/systemd/system/multi-user.target.wants")

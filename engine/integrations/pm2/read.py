@@ -2,8 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 
-from engine.host import files
-from engine.host.file_ends import read_end
 from engine.integrations.pm2.binding import Pm2
 from engine.integrations.pm2.client import (
     DaemonDownError,
@@ -16,7 +14,9 @@ from engine.integrations.pm2.state import (
     count_restarts,
     in_namespace,
 )
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.host import files
+from engine.observe.host.file_ends import read_end
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
 
 LOG_TAIL_BYTES = 16_384
 MAX_REMEMBERED = 4_096

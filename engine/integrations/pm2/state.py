@@ -6,15 +6,15 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.consensus.cluster.findings import (
+from engine.core.exit_codes import code_text, signal_text, with_error_state
+from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
+from engine.core.types import ChangeInitiator as Who
+from engine.observe.fleet.findings import (
     MAX_FINDINGS,
     OrchestratorFinding,
     OrchestratorFindingKind,
 )
-from engine.core.exit_codes import code_text, signal_text, with_error_state
-from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
-from engine.core.types import ChangeInitiator as Who
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 
 _DEFAULT_NAMESPACE = "default"
 _RUNNING = {

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from engine.walk.model import WalkedService
-from engine.walk.read.platforms import WalkPlatform
+from engine.observe.walk.model import WalkedService
+from engine.observe.walk.read.platforms import WalkPlatform
 
 
 class Pm2Walk(WalkPlatform):

@@ -1,6 +1,6 @@
 """The check of Postfix's mail queue. No I/O."""
 
-from engine.checks.model import Check, CheckRole
+from engine.observe.checks.model import Check, CheckRole
 
 QUEUE = Check(
     id="postfix.queue",

@@ -2,16 +2,16 @@
 
 from collections.abc import Iterator, Sequence
 
-from engine.checks.collector import (
+from engine.integrations.postfix.checks import QUEUE
+from engine.integrations.postfix.queue import Spool, queue_finding, queue_health
+from engine.integrations.postfix.read import find_masters, read_spool
+from engine.observe.checks.collector import (
     CheckContext,
     CheckUnavailableError,
     Collector,
     CollectorResult,
     ServiceTarget,
 )
-from engine.integrations.postfix.checks import QUEUE
-from engine.integrations.postfix.queue import Spool, queue_finding, queue_health
-from engine.integrations.postfix.read import find_masters, read_spool
 
 
 class QueueCollector(Collector):

@@ -5,12 +5,12 @@ import shlex
 from collections import Counter
 from typing import NamedTuple
 
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_DETAILS
 from engine.core.quantities import format_duration, pluralize
 from engine.integrations.postfix.checks import QUEUE
 from engine.integrations.postfix.deferrals import Deferral, Reason
-from engine.topology.health import Availability, WorkHealth, WorkKind
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.observe.checks.wording import MAX_DETAILS
+from engine.observe.topology.health import Availability, WorkHealth, WorkKind
 
 LONG_QUEUE = 1_000
 MANY_LATE, LATE_MS = 20, 3_600_000

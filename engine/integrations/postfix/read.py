@@ -12,9 +12,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice
 
-from engine.checks.collector import ServiceTarget
-from engine.host import files
-from engine.host.processes import (
+from engine.integrations.postfix.deferrals import Deferral, parse_deferrals
+from engine.integrations.postfix.queue import Message, Spool, arrival_ms
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.host import files
+from engine.observe.host.processes import (
     arguments_of,
     environment_of,
     name_of,
@@ -24,9 +26,7 @@ from engine.host.processes import (
     read_blocks,
     status_numbers,
 )
-from engine.host.readings import reading
-from engine.integrations.postfix.deferrals import Deferral, parse_deferrals
-from engine.integrations.postfix.queue import Message, Spool, arrival_ms
+from engine.observe.host.readings import reading
 
 QUEUES = ("maildrop", "incoming", "active", "deferred")
 MAX_ENTRIES = 50_000

@@ -2,7 +2,7 @@
 
 import re
 
-from engine.checks.datastores.profile import Admission
+from engine.observe.checks.datastores.profile import Admission
 
 
 def postgres_admission(rules: str, user: str, database: str) -> Admission:

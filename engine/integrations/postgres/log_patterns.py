@@ -1,6 +1,6 @@
 """The log messages of PostgreSQL that show a known cause. No I/O."""
 
-from engine.telemetry.log_patterns import LogPatterns
+from engine.observe.telemetry.log_patterns import LogPatterns
 
 LOG_PATTERNS = LogPatterns(
     causes={

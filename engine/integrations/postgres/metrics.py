@@ -1,6 +1,6 @@
 """How PostgreSQL appears in metrics. No I/O."""
 
-from engine.telemetry.metric_conventions import SQL_POOL_METRICS, MetricConventions
+from engine.observe.telemetry.metric_conventions import SQL_POOL_METRICS, MetricConventions
 
 METRICS = MetricConventions(
     rank=10,

@@ -1,11 +1,11 @@
 """The checks of what PostgreSQL retains for too long: WAL and old transaction ids. No I/O."""
 
-from engine.checks.datastores.replication import ReplicationState
-from engine.checks.datastores.store import Store
-from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK
 from engine.core.quantities import format_size
 from engine.core.types import FaultKind
+from engine.observe.checks.datastores.replication import ReplicationState
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.observe.checks.wording import MAX_FINDINGS_PER_CHECK
 
 SLOT_BYTES = 1 << 30
 MAX_AGE = 2**31 - 1

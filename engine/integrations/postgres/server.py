@@ -1,7 +1,7 @@
 """How PostgreSQL finds its configuration. No I/O."""
 
-from engine.changes.host.servers import Loading, Server
 from engine.integrations.postgres import INTEGRATION
+from engine.observe.changes.host.servers import Loading, Server
 
 SERVER = Server(
     name="postgres",

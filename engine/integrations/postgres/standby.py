@@ -6,12 +6,17 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from engine.checks.datastores.replication import MAX_LAG_MS, PRIMARY_LOST, REPLICATION, SETTLE_MS
-from engine.checks.datastores.sessions import Session
-from engine.checks.datastores.store import Store
-from engine.checks.debounce import Debouncer
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.core.quantities import format_duration
+from engine.observe.checks.datastores.replication import (
+    MAX_LAG_MS,
+    PRIMARY_LOST,
+    REPLICATION,
+    SETTLE_MS,
+)
+from engine.observe.checks.datastores.sessions import Session
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.debounce import Debouncer
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
 
 IN_USE_MS = 600_000
 """A replica serves applications if one has queried it within this time."""

@@ -7,18 +7,23 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from engine.checks.collector import Collector
-from engine.checks.datastores.accounts import ACCOUNT_NAME
-from engine.checks.datastores.profile import Admission, ClientTarget, ServerProcess
-from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
-from engine.checks.datastores.read.driver import Schemas, StoreDriver, consented_logins, poolers_of
-from engine.checks.datastores.read.processes import user_name
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.integrations.postgres.read.admission import local_admission
 from engine.integrations.postgres.read.collector import PostgresCollector
 from engine.integrations.postgres.read.connection import PostgresConnection
 from engine.integrations.postgres.read.image import image_superuser
 from engine.integrations.postgres.read.schemas import read_schemas
+from engine.observe.checks.collector import Collector
+from engine.observe.checks.datastores.accounts import ACCOUNT_NAME
+from engine.observe.checks.datastores.profile import Admission, ClientTarget, ServerProcess
+from engine.observe.checks.datastores.read.access import Login, StoreAccess, StoreError
+from engine.observe.checks.datastores.read.driver import (
+    Schemas,
+    StoreDriver,
+    consented_logins,
+    poolers_of,
+)
+from engine.observe.checks.datastores.read.processes import user_name
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
 
 SCRAM_ITERATIONS = 4_096
 """PostgreSQL's default."""

@@ -1,12 +1,12 @@
 """The checks that postgres_exporter feeds. No I/O."""
 
-from engine.checks.datastores import sessions
-from engine.checks.datastores.settings import StoreType
-from engine.checks.datastores.store import Store
-from engine.checks.model import CheckFinding
 from engine.integrations.postgres import retention
-from engine.telemetry.promql.exporters.base import ObjectReading, formula
-from engine.telemetry.promql.exporters.stores import SQL_CHECKS, SqlChecks, nonzero
+from engine.observe.checks.datastores import sessions
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.model import CheckFinding
+from engine.observe.telemetry.promql.exporters.base import ObjectReading, formula
+from engine.observe.telemetry.promql.exporters.stores import SQL_CHECKS, SqlChecks, nonzero
 
 
 class PostgresChecks(SqlChecks):

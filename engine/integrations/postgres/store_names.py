@@ -1,5 +1,5 @@
 """The names of PostgreSQL in images, packages and units."""
 
-from engine.platforms.discovered import StoreNames
+from engine.observe.platforms.discovered import StoreNames
 
 STORE_NAMES = StoreNames(("postgres", "postgresql", "postgis", "timescaledb"), "postgres")

@@ -5,7 +5,7 @@ from typing import Annotated, ClassVar
 import msgspec
 
 from engine.core.types import Action
-from engine.platforms.base_binding import MONITORED_ONLY, OrchestratorBinding, no_line
+from engine.observe.platforms.base_binding import MONITORED_ONLY, OrchestratorBinding, no_line
 
 
 class UnmanagedProcess(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="process"):

@@ -2,9 +2,9 @@
 
 from engine.core.types import Action
 from engine.integrations.process.binding import UnmanagedProcess
-from engine.platforms.action_context import ActionContext
-from engine.platforms.base_binding import MONITORED_ONLY
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.base_binding import MONITORED_ONLY
+from engine.observe.platforms.tools import ActionRefusedError
 
 
 async def change(_binding: UnmanagedProcess, _action: Action, _effect: ActionContext) -> str:

@@ -10,28 +10,28 @@ from pathlib import PurePath
 
 import msgspec
 
-from engine.changes.host.servers import is_general_program, server_of
-from engine.changes.read.host.processes import Process, read_process
 from engine.core.quantities import pluralize
-from engine.host import clock, files, kernel
-from engine.host.processes import all_pids, parent_of, proc_link, proc_text
-from engine.host.procfs import read_process_stat
-from engine.host.readings import reading
 from engine.integrations.process.binding import UnmanagedProcess
 from engine.integrations.process.identity import identity_of, program_of, script_of
 from engine.integrations.process.read import MAX_PROCESSES
 from engine.integrations.systemd import selection
-from engine.platforms.discovered import (
+from engine.observe.changes.host.servers import is_general_program, server_of
+from engine.observe.changes.read.host.processes import Process, read_process
+from engine.observe.host import clock, files, kernel
+from engine.observe.host.processes import all_pids, parent_of, proc_link, proc_text
+from engine.observe.host.procfs import read_process_stat
+from engine.observe.host.readings import reading
+from engine.observe.platforms.discovered import (
     DiscoveredService,
     DiscoveryResult,
     SocketUse,
     kind_of,
     one_line,
 )
-from engine.platforms.discovery_options import DiscoveryOptions
-from engine.platforms.host_sockets import HostSockets
-from engine.platforms.young_workers import MIN_WORKER_AGE_MS, SHORT_LIVED
-from engine.topology.model import Omission
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.host_sockets import HostSockets
+from engine.observe.platforms.young_workers import MIN_WORKER_AGE_MS, SHORT_LIVED
+from engine.observe.topology.model import Omission
 
 MAX_ANCESTORS = 32
 MIN_CRON_AGE_MS = 6 * 3_600_000

@@ -5,12 +5,12 @@ import re
 from itertools import pairwise
 from pathlib import PurePath
 
-from engine.changes.host.servers import is_general_program
-from engine.changes.read.host.processes import Process
-from engine.host import files
 from engine.integrations.process.binding import UnmanagedProcess
-from engine.platforms.accounts import user_name
-from engine.platforms.discovered import one_line
+from engine.observe.changes.host.servers import is_general_program
+from engine.observe.changes.read.host.processes import Process
+from engine.observe.host import files
+from engine.observe.platforms.accounts import user_name
+from engine.observe.platforms.discovered import one_line
 
 _INSTALLED = re.compile(r"/s?bin/[^/]+$|/node_modules/|^/usr/")
 _VERSION = re.compile(r"(?<=[a-zA-Z])(?:-v|[-_])?\d[\d.]*(?:-SNAPSHOT)?$")

@@ -3,18 +3,18 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 
-from engine.changes.read.host.processes import read_process, started_ms
 from engine.core.procfs.stat import ProcessStat
-from engine.host import clock
-from engine.host.identity import own_uid
-from engine.host.processes import all_pids, proc_link, socket_inodes
-from engine.host.procfs import read_process_stat
 from engine.integrations.process.binding import UnmanagedProcess
 from engine.integrations.process.identity import identity_of, program_of
 from engine.integrations.systemd.cgroups import main_processes
-from engine.platforms.accounts import user_name
-from engine.platforms.host_sockets import HostSockets
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.changes.read.host.processes import read_process, started_ms
+from engine.observe.host import clock
+from engine.observe.host.identity import own_uid
+from engine.observe.host.processes import all_pids, proc_link, socket_inodes
+from engine.observe.host.procfs import read_process_stat
+from engine.observe.platforms.accounts import user_name
+from engine.observe.platforms.host_sockets import HostSockets
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
 
 MAX_PROCESSES = 65_536
 SEARCH_INTERVAL_S = 30.0

@@ -1,7 +1,7 @@
 """The checks of RabbitMQ. No I/O."""
 
-from engine.checks.model import Check
 from engine.core.types import FaultKind
+from engine.observe.checks.model import Check
 
 ALARM = Check(
     id="rabbitmq.alarm",

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.checks.datastores.store import Store
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.wording import MAX_FINDINGS_PER_CHECK
 from engine.core.quantities import format_size
 from engine.integrations.rabbitmq.checks import ALARM
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.observe.checks.wording import MAX_FINDINGS_PER_CHECK
 
 HIGH_SHARE = 0.9
 SETTLE_MS = 10_000

@@ -5,16 +5,16 @@ import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from engine.checks.collector import Collector
-from engine.checks.datastores.accounts import ACCOUNT_NAME
-from engine.checks.datastores.profile import ClientTarget
-from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
-from engine.checks.datastores.read.driver import StoreDriver
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.host.effects import ProgramTest
-from engine.host.local import HOST
-from engine.host.processes import proc_text
 from engine.integrations.rabbitmq.read.collector import ManagementApi, RabbitmqCollector
+from engine.observe.checks.collector import Collector
+from engine.observe.checks.datastores.accounts import ACCOUNT_NAME
+from engine.observe.checks.datastores.profile import ClientTarget
+from engine.observe.checks.datastores.read.access import Login, StoreAccess, StoreError
+from engine.observe.checks.datastores.read.driver import StoreDriver
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.host.effects import ProgramTest
+from engine.observe.host.local import HOST
+from engine.observe.host.processes import proc_text
 
 MANAGEMENT_PORT = 15_672
 RABBITMQCTL_TIMEOUT_S = 60.0

@@ -1,5 +1,5 @@
 """The names of RabbitMQ in images, packages and units."""
 
-from engine.platforms.discovered import StoreNames
+from engine.observe.platforms.discovered import StoreNames
 
 STORE_NAMES = StoreNames(("rabbitmq",), "http", has_queues=True)

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import ClassVar
 
-from engine.checks.datastores.advice import Arguments, StoreAdvice, StoreReading, StoreView
+from engine.observe.checks.datastores.advice import Arguments, StoreAdvice, StoreReading, StoreView
 
 
 class RedisAdvice(StoreAdvice):

@@ -1,9 +1,9 @@
 """The checks of Redis. No I/O."""
 
-from engine.checks.datastores.held_jobs import JOB_CONSUMER
-from engine.checks.datastores.store import UNSAVED
-from engine.checks.model import Check
 from engine.core.types import FaultKind
+from engine.observe.checks.datastores.held_jobs import JOB_CONSUMER
+from engine.observe.checks.datastores.store import UNSAVED
+from engine.observe.checks.model import Check
 
 MEMORY = Check(
     id="redis.memory",

@@ -5,18 +5,18 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from engine.checks.datastores import connections, latency, replication
-from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
-from engine.checks.datastores.freed_connections import FREED_CONNECTIONS
-from engine.checks.datastores.read_only import READ_ONLY, WriteHistory, WriteState
-from engine.checks.datastores.replication import ReplicationLink, ReplicationState
-from engine.checks.datastores.sessions import Session
-from engine.checks.datastores.store import UNSAVED, Store
-from engine.checks.debounce import Debouncer
-from engine.checks.host.forecast import Forecast, Forecaster
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.core.quantities import format_duration, format_size, pluralize
 from engine.integrations.redis.checks import EVICTIONS, MEMORY, SAVES, SLOW_COMMANDS
+from engine.observe.checks.datastores import connections, latency, replication
+from engine.observe.checks.datastores.connections import ConnectionHistory, ConnectionUsage
+from engine.observe.checks.datastores.freed_connections import FREED_CONNECTIONS
+from engine.observe.checks.datastores.read_only import READ_ONLY, WriteHistory, WriteState
+from engine.observe.checks.datastores.replication import ReplicationLink, ReplicationState
+from engine.observe.checks.datastores.sessions import Session
+from engine.observe.checks.datastores.store import UNSAVED, Store
+from engine.observe.checks.debounce import Debouncer
+from engine.observe.checks.host.forecast import Forecast, Forecaster
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
 
 WINDOW_MS = 60_000
 """The period over which counters are compared."""

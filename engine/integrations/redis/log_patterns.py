@@ -2,7 +2,7 @@
 
 import re
 
-from engine.telemetry.log_patterns import LevelPrefix, LogPatterns
+from engine.observe.telemetry.log_patterns import LevelPrefix, LogPatterns
 
 LOG_PATTERNS = LogPatterns(
     causes={

@@ -1,6 +1,6 @@
 """How Redis appears in metrics. No I/O."""
 
-from engine.telemetry.metric_conventions import MetricConventions
+from engine.observe.telemetry.metric_conventions import MetricConventions
 
 METRICS = MetricConventions(
     own_metrics="redis_",

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from engine.checks.datastores.consumers import BULL, CELERY, DRAMATIQ, HUEY, RQ, SIDEKIQ
+from engine.observe.checks.datastores.consumers import BULL, CELERY, DRAMATIQ, HUEY, RQ, SIDEKIQ
 
 _CELERY_BINDING = b"_kombu.binding."
 _CELERY_SEPARATOR = b"\x06\x16"

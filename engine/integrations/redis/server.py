@@ -1,6 +1,6 @@
 """Redis, whose configuration is the file in its first argument. No I/O."""
 
-from engine.changes.host.servers import Server
 from engine.integrations.redis import INTEGRATION
+from engine.observe.changes.host.servers import Server
 
 SERVER = Server(name="redis", programs=INTEGRATION.programs)

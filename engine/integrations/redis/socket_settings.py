@@ -1,5 +1,5 @@
 """The settings for the access to the Unix socket of Redis. No I/O."""
 
-from engine.walk.repairs import SocketSettings
+from engine.observe.walk.repairs import SocketSettings
 
 SOCKET_SETTINGS = SocketSettings(r"redis|valkey", "`unixsocketperm`", rank=70)

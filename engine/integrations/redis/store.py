@@ -5,16 +5,16 @@ import shlex
 from collections.abc import Mapping
 from pathlib import Path
 
-from engine.checks.collector import Collector
-from engine.checks.datastores.accounts import ACCOUNT_NAME
-from engine.checks.datastores.profile import ClientTarget
-from engine.checks.datastores.read.access import Login, StoreAccess
-from engine.checks.datastores.read.driver import StoreDriver
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.host.processes import proc_text
 from engine.integrations.redis.read.collector import RedisCollector
 from engine.integrations.redis.read.connection import RedisConnection
 from engine.integrations.redis.read.queues import RedisQueueCollector
+from engine.observe.checks.collector import Collector
+from engine.observe.checks.datastores.accounts import ACCOUNT_NAME
+from engine.observe.checks.datastores.profile import ClientTarget
+from engine.observe.checks.datastores.read.access import Login, StoreAccess
+from engine.observe.checks.datastores.read.driver import StoreDriver
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.host.processes import proc_text
 
 _COMMANDS = (
     "+ping +info +select +scan +scard +smembers +llen +lindex +slowlog|get +client|list "

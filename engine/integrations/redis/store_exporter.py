@@ -4,16 +4,16 @@ from collections import defaultdict
 from collections.abc import Iterator
 from weakref import WeakKeyDictionary
 
-from engine.checks.datastores import connections, replication
-from engine.checks.datastores.read_only import READ_ONLY
-from engine.checks.datastores.settings import StoreType
-from engine.checks.datastores.store import Store
-from engine.checks.host.services import SERVICE_DOWN
-from engine.checks.model import CheckFinding
 from engine.integrations.redis.checks import EVICTIONS, MEMORY, SAVES
 from engine.integrations.redis.findings import RedisHistory, RedisInfo, RedisReading
-from engine.telemetry.promql.exporters.base import FleetView, ObjectReading, formula
-from engine.telemetry.promql.exporters.stores import (
+from engine.observe.checks.datastores import connections, replication
+from engine.observe.checks.datastores.read_only import READ_ONLY
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.host.services import SERVICE_DOWN
+from engine.observe.checks.model import CheckFinding
+from engine.observe.telemetry.promql.exporters.base import FleetView, ObjectReading, formula
+from engine.observe.telemetry.promql.exporters.stores import (
     ServerHistory,
     StoreChecks,
     nonzero,

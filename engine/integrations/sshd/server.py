@@ -1,7 +1,7 @@
 """How sshd finds and checks its configuration. No I/O."""
 
-from engine.changes.host.servers import Loading, Server
 from engine.integrations.sshd import INTEGRATION
+from engine.observe.changes.host.servers import Loading, Server
 
 SERVER = Server(
     name="sshd",

@@ -4,10 +4,10 @@ import shlex
 from collections.abc import Sequence
 from typing import ClassVar
 
-from engine.changes.host.launch import HostService
-from engine.changes.model import Change
 from engine.core.types import Action, RestartService
-from engine.platforms.base_binding import OrchestratorBinding, no_line
+from engine.observe.changes.host.launch import HostService
+from engine.observe.changes.model import Change
+from engine.observe.platforms.base_binding import OrchestratorBinding, no_line
 from engine.stream.changes import is_temporary_path
 
 

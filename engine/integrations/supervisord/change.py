@@ -12,9 +12,9 @@ from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.supervisord.client import call_supervisord
 from engine.integrations.supervisord.leftovers import end_leftovers
 from engine.integrations.supervisord.read import names_of
-from engine.platforms.action_context import ActionContext, PastInstance
-from engine.platforms.release_links import release_target
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.action_context import ActionContext, PastInstance
+from engine.observe.platforms.release_links import release_target
+from engine.observe.platforms.tools import ActionRefusedError
 
 ALREADY_STARTED = 60
 NOT_RUNNING = 70

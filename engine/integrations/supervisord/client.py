@@ -11,11 +11,11 @@ from xmlrpc.client import Fault, dumps, loads
 import aiohttp
 
 from engine.core.io.http_body import read_up_to
-from engine.host import files, identity
-from engine.host.readings import reading
 from engine.integrations.supervisord.binding import Supervisord
-from engine.platforms.accounts import user_name
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.host import files, identity
+from engine.observe.host.readings import reading
+from engine.observe.platforms.accounts import user_name
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 REQUEST_TIMEOUT_S = 3.0
 MAX_ANSWER_BYTES = 2 << 20

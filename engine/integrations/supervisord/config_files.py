@@ -4,7 +4,7 @@ import posixpath
 import re
 from collections.abc import Collection, Mapping
 
-from engine.changes.host.launch import Launch, split_words
+from engine.observe.changes.host.launch import Launch, split_words
 
 _OPTION = re.compile(r"^(\w+)[ \t]*[=:](.*(?:\n[ \t]+\S.*)*)", re.MULTILINE)
 _COMMENT = re.compile(r"^[ \t]*[;#].*\n?|[ \t][;#].*", re.MULTILINE)

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.supervisord.client import call_supervisord
-from engine.platforms.definitions import Definition, DefinitionQueries
+from engine.observe.platforms.definitions import Definition, DefinitionQueries
 
 
 async def _is_undefined(binding: Supervisord, _was: Definition, _others: Iterable[object]) -> bool:

@@ -4,13 +4,13 @@ from collections.abc import Awaitable, Callable, Iterator
 from xmlrpc.client import Fault
 
 from engine.core.quantities import pluralize
-from engine.host import files, processes
-from engine.host.readings import reading
 from engine.integrations.supervisord import inventory
 from engine.integrations.supervisord.binding import Supervisord
-from engine.platforms.discovered import DiscoveryResult
-from engine.platforms.discovery_options import DiscoveryOptions
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.host import files, processes
+from engine.observe.host.readings import reading
+from engine.observe.platforms.discovered import DiscoveryResult
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 DEFAULT_SOCKETS = (
     "/run/supervisor.sock",

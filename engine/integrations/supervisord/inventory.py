@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.platforms.discovered import DiscoveredService
 
 _STATES = {
     "RUNNING": "",

@@ -13,10 +13,10 @@ from collections.abc import Container, Iterable, Sequence
 import msgspec
 
 from engine.core.procfs.tcp import TcpState
-from engine.host.processes import socket_inodes
-from engine.host.procfs import read_all_process_stats, read_tcp_sockets
-from engine.platforms.action_context import LeftoverSearch, PastInstance
-from engine.platforms.user_commands import process_start_time
+from engine.observe.host.processes import socket_inodes
+from engine.observe.host.procfs import read_all_process_stats, read_tcp_sockets
+from engine.observe.platforms.action_context import LeftoverSearch, PastInstance
+from engine.observe.platforms.user_commands import process_start_time
 
 LISTENS = TcpState.LISTEN
 KILL_GRACE_S = 3.0

@@ -8,8 +8,6 @@ from xmlrpc.client import Fault
 from msgspec.structs import replace
 
 from engine.core.types import ChangeInitiator as Who
-from engine.host import clock
-from engine.host.procfs import read_oom_kills
 from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.supervisord.client import call_supervisord
 from engine.integrations.supervisord.state import (
@@ -18,9 +16,11 @@ from engine.integrations.supervisord.state import (
     previous_exit,
     state_from_supervisord,
 )
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.oom_kills import OomKillMatcher
-from engine.platforms.release_links import live_release
+from engine.observe.host import clock
+from engine.observe.host.procfs import read_oom_kills
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.oom_kills import OomKillMatcher
+from engine.observe.platforms.release_links import live_release
 
 NEW_PROCESS_S = 10
 """How long after a start the log is read for the previous exit. By then all agents have seen it."""

@@ -4,17 +4,17 @@ import posixpath
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from engine.changes.host.launch import HostService
-from engine.changes.host.references import absolute
-from engine.changes.host.servers import options_in
-from engine.changes.ini_sections import sections_of
-from engine.changes.read.files import real_path
-from engine.changes.read.host.definitions import MAX_FILES, Definition, ServiceManager
-from engine.changes.read.host.processes import parent_of, read_process
-from engine.changes.read.host.watched_paths import WatchedPaths
-from engine.host.processes import all_pids, proc_text
-from engine.host.users import NOBODY, User, controller_of, user_with_id
 from engine.integrations.supervisord import config_files
+from engine.observe.changes.host.launch import HostService
+from engine.observe.changes.host.references import absolute
+from engine.observe.changes.host.servers import options_in
+from engine.observe.changes.ini_sections import sections_of
+from engine.observe.changes.read.files import real_path
+from engine.observe.changes.read.host.definitions import MAX_FILES, Definition, ServiceManager
+from engine.observe.changes.read.host.processes import parent_of, read_process
+from engine.observe.changes.read.host.watched_paths import WatchedPaths
+from engine.observe.host.processes import all_pids, proc_text
+from engine.observe.host.users import NOBODY, User, controller_of, user_with_id
 
 _SUPERVISOR_DEFAULTS = ("/etc/supervisord.conf", "/etc/supervisor/supervisord.conf")
 

@@ -8,7 +8,7 @@ from engine.core import exit_codes
 from engine.core.exit_codes import TOO_QUICK, code_text, signal_text
 from engine.core.lifecycle import OrchestratorPhase
 from engine.core.types import ChangeInitiator as Who
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
 
 _UP = {"STARTING", "RUNNING", "STOPPING"}
 _DOWN = {"STOPPED", "BACKOFF", "EXITED", "FATAL"}

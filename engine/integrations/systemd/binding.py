@@ -5,12 +5,17 @@ import shlex
 from collections.abc import Sequence
 from typing import Any, ClassVar
 
-from engine.changes.host.launch import HostService
-from engine.changes.model import Change
 from engine.core.types import Action, RestartService
 from engine.integrations.systemd.logs import recent_journal_line
-from engine.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, fields_of, no_line
-from engine.platforms.names import USER_NAME, check_name
+from engine.observe.changes.host.launch import HostService
+from engine.observe.changes.model import Change
+from engine.observe.platforms.base_binding import (
+    RECENT_LOG_LINES,
+    OrchestratorBinding,
+    fields_of,
+    no_line,
+)
+from engine.observe.platforms.names import USER_NAME, check_name
 
 _UNIT = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,255}")
 

@@ -7,8 +7,8 @@ from itertools import islice
 from pathlib import Path
 
 from engine.core.procfs.stat import ProcessStat
-from engine.host.procfs import read_process_stat
-from engine.host.readings import reading
+from engine.observe.host.procfs import read_process_stat
+from engine.observe.host.readings import reading
 
 MOUNTS = ("/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd")
 MAX_GROUPS = 64

@@ -5,12 +5,12 @@ from pathlib import Path
 
 from engine.core.io.files import repoint_link
 from engine.core.types import Action, RestartService
-from engine.host import files, identity
 from engine.integrations.systemd.binding import Systemd
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.release_links import release_target
-from engine.platforms.tools import ActionRefusedError, CompletedTool
+from engine.observe.host import files, identity
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.release_links import release_target
+from engine.observe.platforms.tools import ActionRefusedError, CompletedTool
 
 RESTART_TIMEOUT_S = 180.0
 """systemd itself waits 90 s for a unit to stop and another 90 s for it to start."""

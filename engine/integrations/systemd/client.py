@@ -13,10 +13,10 @@ from collections.abc import AsyncGenerator, Callable, Collection
 from contextlib import asynccontextmanager
 from typing import NamedTuple
 
-from engine.host import identity
-from engine.host.processes import status_numbers
-from engine.host.procfs import read_process_stat
-from engine.platforms.event_stream import IDLE_POLL_INTERVAL_S, POLL_INTERVAL_S, EventStream
+from engine.observe.host import identity
+from engine.observe.host.processes import status_numbers
+from engine.observe.host.procfs import read_process_stat
+from engine.observe.platforms.event_stream import IDLE_POLL_INTERVAL_S, POLL_INTERVAL_S, EventStream
 
 HANDSHAKE_TIMEOUT_S, MAX_REPLY_BYTES = 10.0, 1 << 16
 MAX_AUTH_REPLY_BYTES, MAX_SIGNAL_BYTES = 1_024, 1 << 20

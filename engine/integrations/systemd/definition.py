@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from engine.integrations.systemd.binding import Systemd
-from engine.platforms import tools
-from engine.platforms.definitions import Definition, DefinitionQueries, query_output
+from engine.observe.platforms import tools
+from engine.observe.platforms.definitions import Definition, DefinitionQueries, query_output
 
 
 async def _read(binding: Systemd) -> Definition:

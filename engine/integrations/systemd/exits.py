@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from engine.core.lifecycle import CLEAN_EXIT, UNEXPECTED_EXIT, OrchestratorPhase
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 
 PURPOSE = ("Id", "Restart", "ConditionResult", "WantedBy", "FragmentPath", "SourcePath")
 """The properties that are read only for an inactive unit."""

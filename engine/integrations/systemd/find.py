@@ -6,23 +6,23 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 from engine.core.quantities import pluralize
-from engine.host import files, identity
-from engine.host.processes import proc_link
 from engine.integrations.systemd import inventory
 from engine.integrations.systemd.binding import systemctl_of
 from engine.integrations.systemd.cgroups import main_processes, processes_in
 from engine.integrations.systemd.packages import package_of
 from engine.integrations.systemd.selection import Unit, UnitFacts, definition_of
 from engine.integrations.systemd.state import units_in
-from engine.platforms import tools
-from engine.platforms.accounts import may_report, user_name
-from engine.platforms.discovered import DiscoveryResult, one_line
-from engine.platforms.discovery_options import DiscoveryOptions
-from engine.platforms.host_sockets import HostSockets
-from engine.platforms.names import USER_NAME
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.tool_query import ToolQueryError, query_tool
-from engine.topology.model import Omission
+from engine.observe.host import files, identity
+from engine.observe.host.processes import proc_link
+from engine.observe.platforms import tools
+from engine.observe.platforms.accounts import may_report, user_name
+from engine.observe.platforms.discovered import DiscoveryResult, one_line
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.host_sockets import HostSockets
+from engine.observe.platforms.names import USER_NAME
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.tool_query import ToolQueryError, query_tool
+from engine.observe.topology.model import Omission
 
 MAX_USERS = 256
 _SHOW = ("show", "--all", f"--property={','.join(inventory.PROPERTIES)}", "*.service")

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from engine.integrations.systemd import selection
 from engine.integrations.systemd.selection import Unit, UnitFacts
 from engine.integrations.systemd.state import units_in
-from engine.platforms.discovered import DiscoveredService, one_line
-from engine.topology.model import Omission
+from engine.observe.platforms.discovered import DiscoveredService, one_line
+from engine.observe.topology.model import Omission
 
 PROPERTIES = (
     "Id", "LoadState", "ActiveState", "SubState", "Result", "Type", "MainPID", "FragmentPath",

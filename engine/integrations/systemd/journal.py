@@ -7,7 +7,7 @@ from functools import partial
 
 from engine.core.clock import Clock
 from engine.integrations.systemd.logs import journalctl, recent_journal_line
-from engine.telemetry.log_commands import MAX_WAITING, CommandLog, LogOpener
+from engine.observe.telemetry.log_commands import MAX_WAITING, CommandLog, LogOpener
 
 _UNIT = re.compile(rb'"_?(?:SYSTEMD_)?(?:USER_)?UNIT":"([^"]+)"')
 """Matches journald's unit fields only, because quotes inside a message are escaped."""

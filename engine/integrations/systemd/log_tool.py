@@ -1,6 +1,6 @@
 """How ``journalctl`` reports its own errors. No I/O."""
 
-from engine.platforms.log_tools import LogTool
+from engine.observe.platforms.log_tools import LogTool
 
 LOG_TOOL = LogTool(
     "journalctl",

@@ -6,10 +6,10 @@ from functools import lru_cache
 from glob import escape
 from pathlib import Path
 
-from engine.changes.read.host import dpkg
-from engine.host import files
-from engine.host.readings import reading
 from engine.integrations.systemd.selection import Package
+from engine.observe.changes.read.host import dpkg
+from engine.observe.host import files
+from engine.observe.host.readings import reading
 
 MAX_PACKAGES = 65_536
 _FIELD = re.compile(r"^(Package|Section|Priority): (\S+)", re.MULTILINE)

@@ -3,9 +3,9 @@
 import re
 from collections.abc import Sequence
 
-from engine.telemetry.adapters.log_lines import LogFormat
-from engine.telemetry.platform_history import PastLogs
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.adapters.log_lines import LogFormat
+from engine.observe.telemetry.platform_history import PastLogs
+from engine.observe.telemetry.service_names import ServiceNames
 
 _UNIT = re.compile(r"[\w@:.\\-]{1,255}\.service", re.ASCII)
 

@@ -10,10 +10,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.core.lifecycle import CLEAN_EXIT, ON_DEMAND, OrchestratorPhase
-from engine.host import clock, identity
-from engine.host.processes import name_of
-from engine.host.procfs import ticks_per_second
-from engine.host.readings import NotRecordedError, reading
 from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.cgroups import main_processes, processes_in
 from engine.integrations.systemd.client import UnitEvents
@@ -38,11 +34,15 @@ from engine.integrations.systemd.state import (
     triggers_of,
     units_in,
 )
-from engine.platforms import tools
-from engine.platforms.accounts import account_of, may_report
-from engine.platforms.event_stream import EventStream
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.release_links import live_release
+from engine.observe.host import clock, identity
+from engine.observe.host.processes import name_of
+from engine.observe.host.procfs import ticks_per_second
+from engine.observe.host.readings import NotRecordedError, reading
+from engine.observe.platforms import tools
+from engine.observe.platforms.accounts import account_of, may_report
+from engine.observe.platforms.event_stream import EventStream
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.release_links import live_release
 
 MAX_CRASHES = 3
 SYSTEM_SOCKET = "/run/dbus/system_bus_socket"

@@ -6,10 +6,6 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from engine.host import clock, files
-from engine.host.effects import ProgramTest
-from engine.host.local import HOST
-from engine.host.units import TIMEOUT_S, commands, execution_context, properties_in
 from engine.integrations.systemd.packages import package_of
 from engine.integrations.systemd.selection import Package
 from engine.integrations.systemd.timers import (
@@ -21,7 +17,11 @@ from engine.integrations.systemd.timers import (
     with_last_run,
 )
 from engine.integrations.systemd.walk_journal import journal_entries
-from engine.work.model import MAX_JOBS, JobDefinition, JobRun
+from engine.observe.host import clock, files
+from engine.observe.host.effects import ProgramTest
+from engine.observe.host.local import HOST
+from engine.observe.host.units import TIMEOUT_S, commands, execution_context, properties_in
+from engine.observe.work.model import MAX_JOBS, JobDefinition, JobRun
 
 REFRESH_MS = 300_000
 _TIMER = (

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 import msgspec
 
 from engine.core.integrations import Role, integration_of
-from engine.platforms.discovered import SocketUse, kind_of
+from engine.observe.platforms.discovered import SocketUse, kind_of
 
 Unit = Mapping[str, str]
 """A unit's properties, from ``systemctl show``."""

@@ -4,11 +4,11 @@ import os
 import posixpath
 from collections.abc import Sequence
 
-from engine.changes.host.launch import HostService
-from engine.changes.read.files import real_path
-from engine.changes.read.host.definitions import MAX_FILES, Definition, ServiceManager
-from engine.changes.read.host.watched_paths import WatchedPaths
 from engine.integrations.systemd import unit_files
+from engine.observe.changes.host.launch import HostService
+from engine.observe.changes.read.files import real_path
+from engine.observe.changes.read.host.definitions import MAX_FILES, Definition, ServiceManager
+from engine.observe.changes.read.host.watched_paths import WatchedPaths
 
 
 class SystemdManager(ServiceManager):

@@ -3,7 +3,7 @@
 import shlex
 import stat
 
-from engine.walk.repairs import Barrier
+from engine.observe.walk.repairs import Barrier
 
 
 def _drop_in_commands(it: Barrier, unit: str, name: str) -> list[str]:

@@ -6,7 +6,7 @@ import msgspec
 
 from engine.core.exit_codes import OOM_KILL, TOO_OFTEN
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, ON_DEMAND, OrchestratorPhase
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
 
 PROPERTIES = (
     "Id",

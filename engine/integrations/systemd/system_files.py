@@ -1,6 +1,6 @@
 """The files of systemd's resolver, timers and units, for a machine's change log. No I/O."""
 
-from engine.changes.machine.system_files import SystemFiles
+from engine.observe.changes.machine.system_files import SystemFiles
 
 SYSTEM_FILES = SystemFiles(
     resolver=(

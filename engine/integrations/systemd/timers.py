@@ -13,8 +13,8 @@ from statistics import median
 from msgspec.structs import replace
 
 from engine.integrations.systemd.state import GOOD_RESULTS
-from engine.work.log_lines import error_in
-from engine.work.model import MAX_RUN_LINES, MAX_RUNS, START_GRACE_MS, JobRun, ScheduledJob
+from engine.observe.work.log_lines import error_in
+from engine.observe.work.model import MAX_RUN_LINES, MAX_RUNS, START_GRACE_MS, JobRun, ScheduledJob
 
 Unit = Mapping[str, str]
 RUN_FIELDS = (

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator
 
-from engine.changes.host.launch import Launch, split_words
+from engine.observe.changes.host.launch import Launch, split_words
 
 SYSTEM_DIRECTORIES = (
     "/etc/systemd/system.control",

@@ -6,20 +6,20 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from engine.host import clock
-from engine.host.files import status_or_none
-from engine.host.readings import NotRecordedError, is_real, reading
-from engine.host.units import commands, read_unit, unit_user
-from engine.host.users import User
 from engine.integrations.systemd import walk_starts
 from engine.integrations.systemd.logs import recent_journal_line
 from engine.integrations.systemd.unit_files import file_names
 from engine.integrations.systemd.walk_journal import JournalLine, read_journal
-from engine.platforms.accounts import account_of
-from engine.walk.errors import decisive_error
-from engine.walk.model import ConfigurationTest, UnitPath, WalkedService
-from engine.walk.read.barriers import read_barriers
-from engine.walk.read.platforms import (
+from engine.observe.host import clock
+from engine.observe.host.files import status_or_none
+from engine.observe.host.readings import NotRecordedError, is_real, reading
+from engine.observe.host.units import commands, read_unit, unit_user
+from engine.observe.host.users import User
+from engine.observe.platforms.accounts import account_of
+from engine.observe.walk.errors import decisive_error
+from engine.observe.walk.model import ConfigurationTest, UnitPath, WalkedService
+from engine.observe.walk.read.barriers import read_barriers
+from engine.observe.walk.read.platforms import (
     MAX_LINES,
     LastRun,
     LastStart,
@@ -27,7 +27,7 @@ from engine.walk.read.platforms import (
     WalkPlatform,
     tool_output,
 )
-from engine.walk.repairs import Repair, access_repair
+from engine.observe.walk.repairs import Repair, access_repair
 
 MAX_JOURNAL_LINES, MAX_LOOP_LINES, CRASH_LOOP_S = 2_000, 100, 15
 _JOURNAL = "the journal"

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.walk.read.platforms import MAX_LINES, query_tool
+from engine.observe.walk.read.platforms import MAX_LINES, query_tool
 
 _NO_JOURNAL = re.compile(rb"No journal files|not seeing messages")
 

@@ -8,15 +8,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 
-from engine.changes.host.launch import expand_words
-from engine.changes.host.servers import check_arguments, server_of
-from engine.host.access import has_access
-from engine.host.as_user import SYSTEM_PATH
-from engine.host.effects import SandboxTest
-from engine.host.files import regular_text, which
-from engine.host.identity import own_pid
-from engine.host.local import HOST
-from engine.host.units import (
+from engine.observe.changes.host.launch import expand_words
+from engine.observe.changes.host.servers import check_arguments, server_of
+from engine.observe.host.access import has_access
+from engine.observe.host.as_user import SYSTEM_PATH
+from engine.observe.host.effects import SandboxTest
+from engine.observe.host.files import regular_text, which
+from engine.observe.host.identity import own_pid
+from engine.observe.host.local import HOST
+from engine.observe.host.units import (
     commands,
     environment_files,
     execution_context,
@@ -24,11 +24,11 @@ from engine.host.units import (
     read_unit,
     unit_user,
 )
-from engine.host.users import User
-from engine.walk.model import ConfigurationTest, PathProblem, PathTest, UnitPath
-from engine.walk.read.barriers import socket_unit
-from engine.walk.read.paths import examine_path
-from engine.walk.repairs import Repair
+from engine.observe.host.users import User
+from engine.observe.walk.model import ConfigurationTest, PathProblem, PathTest, UnitPath
+from engine.observe.walk.read.barriers import socket_unit
+from engine.observe.walk.read.paths import examine_path
+from engine.observe.walk.repairs import Repair
 
 TEST_TIMEOUT_S, MAX_PATHS = 10.0, 32
 _FAILURES = {

@@ -14,12 +14,17 @@ from engine.integrations.traefik.labels import (
     listed,
     proxies_among,
 )
-from engine.topology.proxy.audience import Audience, audience_of
-from engine.topology.proxy.directives import ConfigSource, Container, Directive
-from engine.topology.proxy.documents import parse_document, parse_keys
-from engine.topology.proxy.guards import Guard
-from engine.topology.proxy.host_rules import HostGuard, HostRule, hosts_of, most_specific_first
-from engine.topology.proxy.model import (
+from engine.observe.topology.proxy.audience import Audience, audience_of
+from engine.observe.topology.proxy.directives import ConfigSource, Container, Directive
+from engine.observe.topology.proxy.documents import parse_document, parse_keys
+from engine.observe.topology.proxy.guards import Guard
+from engine.observe.topology.proxy.host_rules import (
+    HostGuard,
+    HostRule,
+    hosts_of,
+    most_specific_first,
+)
+from engine.observe.topology.proxy.model import (
     ALL_CLIENTS,
     MAX_LOCATIONS,
     AccessLog,

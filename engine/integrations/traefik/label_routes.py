@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.integrations.traefik.labels import LabelledContainer, listed
-from engine.topology.proxy.directives import Directive
-from engine.topology.proxy.model import LabelProblem
+from engine.observe.topology.proxy.directives import Directive
+from engine.observe.topology.proxy.model import LabelProblem
 
 _KNOWN_LABEL = re.compile(
     r"http\.(?:routers\.[^.]+\.(?:rule|rulesyntax|entrypoints|middlewares|service|priority|parentrefs"

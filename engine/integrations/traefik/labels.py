@@ -4,8 +4,8 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from engine.topology.proxy.directives import Container, Directive
-from engine.topology.proxy.documents import parse_keys
+from engine.observe.topology.proxy.directives import Container, Directive
+from engine.observe.topology.proxy.documents import parse_keys
 
 _LABEL_CONSTRAINT = re.compile(r"Label\(`([^`]*)`, *`([^`]*)`\)")
 _NAME_TEMPLATE = re.compile(r'\{\{ *(?:(?:normalize )?\.Name|index \.Labels "([^"]*)") *\}\}')

@@ -1,6 +1,6 @@
 """How Traefik appears in metrics. No I/O."""
 
-from engine.telemetry.metric_conventions import (
+from engine.observe.telemetry.metric_conventions import (
     BACKEND_LABELS,
     MetricConventions,
     RequestFamily,

@@ -1,6 +1,6 @@
 """How Traefik logs requests. No I/O."""
 
-from engine.checks.traffic.conventions import TrafficConventions
+from engine.observe.checks.traffic.conventions import TrafficConventions
 
 TRAFFIC = TrafficConventions(
     how_to_enable="Start it with --accesslog=true",

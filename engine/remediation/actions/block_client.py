@@ -3,16 +3,16 @@
 import asyncio
 from collections.abc import Callable, Collection
 
-from engine.checks.fix_readings import ClientBlock
-from engine.checks.model import CheckReport, FindingSeverity
-from engine.checks.traffic.client_watch import ClientCount
-from engine.consensus.cluster.finding_refs import object_name
 from engine.consensus.cluster.generic_actions import block_action, block_seconds
 from engine.core.types import GenericAction
-from engine.host.procfs import read_tcp_sockets
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.fix_readings import ClientBlock
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.checks.traffic.client_watch import ClientCount
+from engine.observe.fleet.finding_refs import object_name
+from engine.observe.host.procfs import read_tcp_sockets
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.firewall import Firewall
 from engine.remediation.actions.handler import ActionHandler

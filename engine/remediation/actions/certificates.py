@@ -9,24 +9,24 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.read.files import FileReader
-from engine.checks.collector import ServiceFiles, ServiceTarget
-from engine.checks.fix_readings import CertificateSource
-from engine.checks.synthetic.certificates import Certificate
-from engine.checks.synthetic.read import tls
-from engine.checks.synthetic.read.certificate_files import (
+from engine.core.clock import Clock
+from engine.core.types import ChangeKind, InstanceId, ReloadService, RenewCertificate
+from engine.observe.changes.read.files import FileReader
+from engine.observe.checks.collector import ServiceFiles, ServiceTarget
+from engine.observe.checks.fix_readings import CertificateSource
+from engine.observe.checks.synthetic.certificates import Certificate
+from engine.observe.checks.synthetic.read import tls
+from engine.observe.checks.synthetic.read.certificate_files import (
     Replacement,
     find_replacement,
     renewal_command,
 )
-from engine.checks.synthetic.read.certificates import CertificateCollector
-from engine.core.clock import Clock
-from engine.core.types import ChangeKind, InstanceId, ReloadService, RenewCertificate
-from engine.host.users import parse_user
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.synthetic.read.certificates import CertificateCollector
+from engine.observe.host.users import parse_user
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.actions.reloading import Reload

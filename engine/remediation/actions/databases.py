@@ -4,26 +4,26 @@ from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from engine.checks.collector import CheckUnavailableError, Collector
-from engine.checks.datastores.connections import CONNECTIONS
-from engine.checks.datastores.fix_targets import (
+from engine.core.clock import Clock
+from engine.core.process.daemon_thread import run_in_daemon_thread
+from engine.core.types import CloseIdleConnections, StopQuery
+from engine.observe.checks.collector import CheckUnavailableError, Collector
+from engine.observe.checks.datastores.connections import CONNECTIONS
+from engine.observe.checks.datastores.fix_targets import (
     MAX_CLOSED,
     MIN_RUNNING_MS,
     closable_sessions,
     has_writes,
 )
-from engine.checks.datastores.locks import BLOCKED, waiters_by_root
-from engine.checks.datastores.pooling import is_stalled
-from engine.checks.datastores.read.access import StoreError
-from engine.checks.datastores.read.sql_collector import SqlCollector
-from engine.checks.datastores.sessions import Session
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity, SessionTarget
-from engine.consensus.cluster.finding_refs import ledger_finding
-from engine.core.clock import Clock
-from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.core.types import CloseIdleConnections, StopQuery
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.datastores.locks import BLOCKED, waiters_by_root
+from engine.observe.checks.datastores.pooling import is_stalled
+from engine.observe.checks.datastores.read.access import StoreError
+from engine.observe.checks.datastores.read.sql_collector import SqlCollector
+from engine.observe.checks.datastores.sessions import Session
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity, SessionTarget
+from engine.observe.fleet.finding_refs import ledger_finding
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.handler import ActionHandler
 
 FOLLOW_UP_MS = 30_000

@@ -9,19 +9,19 @@ from pathlib import Path
 
 import structlog
 
-from engine.checks.fix_readings import prune_command, vacuum_command
-from engine.checks.host.cleanup import Category, ListedFile, Listing
-from engine.checks.host.read.expendable import build_cache_bytes
-from engine.checks.host.read.filesystem_identity import FilesystemIdentity
-from engine.checks.host.read.safe_files import open_directory, open_unused
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.consensus.cluster.finding_refs import ledger_finding
 from engine.core.clock import Clock
 from engine.core.quantities import format_size, pluralize
 from engine.core.types import FreeDiskSpace
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.fix_readings import prune_command, vacuum_command
+from engine.observe.checks.host.cleanup import Category, ListedFile, Listing
+from engine.observe.checks.host.read.expendable import build_cache_bytes
+from engine.observe.checks.host.read.filesystem_identity import FilesystemIdentity
+from engine.observe.checks.host.read.safe_files import open_directory, open_unused
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.observe.fleet.finding_refs import ledger_finding
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
 

@@ -3,11 +3,11 @@
 import asyncio
 from collections.abc import Callable, Sequence
 
-from engine.checks.traffic.read.processes import process_tree, web_server_of
 from engine.core.integrations import ExtensionPoint, integration_of, integrations
 from engine.core.types import GenericAction
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.traffic.read.processes import process_tree, web_server_of
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.handler import ActionHandler
 
 ProcessesOf = Callable[[str], Sequence[int]]

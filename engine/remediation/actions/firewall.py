@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Protocol
 
-from engine.checks.fix_readings import ClientBlock
-from engine.checks.traffic.read.network import firewall_tool
 from engine.core.clock import Clock
-from engine.platforms.tools import ActionRefusedError, run, tool_stdout
+from engine.observe.checks.fix_readings import ClientBlock
+from engine.observe.checks.traffic.read.network import firewall_tool
+from engine.observe.platforms.tools import ActionRefusedError, run, tool_stdout
 
 NAME = "incident-commander"
 """The name of the nftables table, and the comment of each iptables rule."""

@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 
-from engine.platforms.action_context import ActionContext
+from engine.observe.platforms.action_context import ActionContext
 
 
 class ActionHandler[ActionT](ABC):

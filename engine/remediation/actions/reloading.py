@@ -6,14 +6,14 @@ import signal
 from pathlib import Path
 from typing import NamedTuple
 
-from engine.changes.host.servers import Server, options_in, server_of
-from engine.checks.collector import ServiceFiles, ServiceTarget
-from engine.host.processes import proc_link, proc_text, process_tree
-from engine.host.users import process_user
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.registry import change_module
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.host.servers import Server, options_in, server_of
+from engine.observe.checks.collector import ServiceFiles, ServiceTarget
+from engine.observe.host.processes import proc_link, proc_text, process_tree
+from engine.observe.host.users import process_user
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.registry import change_module
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.restore.validation import passes_test
 

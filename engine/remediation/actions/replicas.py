@@ -2,18 +2,18 @@
 
 from collections.abc import Callable, Mapping
 
-from engine.checks.model import CheckReport, FindingSeverity
-from engine.consensus.cluster.finding_refs import ledger_finding
-from engine.consensus.cluster.replica_status import (
+from engine.core.clock import Clock
+from engine.core.types import DrainReplica, RestartReplica
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.fleet.finding_refs import ledger_finding
+from engine.observe.fleet.replica_status import (
     ReplicaHealth,
     failing_replicas,
     replica_objection,
 )
-from engine.core.clock import Clock
-from engine.core.types import DrainReplica, RestartReplica
-from engine.platforms.action_context import ActionContext
-from engine.platforms.registry import Replica, replica_module
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.registry import Replica, replica_module
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.resources.bindings import LocalBinding

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from engine.consensus.cluster.generic_actions import instance_digest
 from engine.core.lifecycle import STARTING_STATES
 from engine.core.types import GenericAction, InstanceId, RestartService
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.actions.start_service import restart_by_orchestrator

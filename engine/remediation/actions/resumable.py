@@ -2,7 +2,7 @@
 
 from abc import abstractmethod
 
-from engine.platforms.action_context import ActionContext
+from engine.observe.platforms.action_context import ActionContext
 from engine.remediation.actions.handler import ActionHandler
 
 

@@ -8,11 +8,13 @@ from pathlib import Path
 
 import structlog
 
-from engine.changes.machine.subjects import HOST
-from engine.changes.observer import Part
-from engine.changes.restored_secrets import restored_secrets
-from engine.changes.saved_states import SavedStates
-from engine.changes.undo_risks import (
+from engine.core.clock import SystemClock
+from engine.core.types import Digest, RevertChange
+from engine.observe.changes.machine.subjects import HOST
+from engine.observe.changes.observer import Part
+from engine.observe.changes.restored_secrets import restored_secrets
+from engine.observe.changes.saved_states import SavedStates
+from engine.observe.changes.undo_risks import (
     ACCESS_RULE,
     FILE_PERMISSIONS,
     PATH_PERMISSIONS,
@@ -22,13 +24,11 @@ from engine.changes.undo_risks import (
     risk_reason,
     undo_risks,
 )
-from engine.consensus.cluster.fleet_manifest import ServiceStatus
-from engine.core.clock import SystemClock
-from engine.core.types import Digest, RevertChange
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.restorer import PartChange, Restorer
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.fleet.manifest import ServiceStatus
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.restorer import PartChange, Restorer
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.resumable import ResumableHandler
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.reader import ServiceStateReader

@@ -3,13 +3,13 @@
 import shlex
 from collections.abc import Callable, Sequence
 
-from engine.checks.model import CheckReport, FindingSeverity
-from engine.consensus.cluster.finding_refs import ledger_finding
 from engine.core.types import RunCommand
-from engine.host.command_safety import objection_to
-from engine.platforms import user_commands
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.fleet.finding_refs import ledger_finding
+from engine.observe.host.command_safety import objection_to
+from engine.observe.platforms import user_commands
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.user_actions import MAX_TIMEOUT_S, UserAction

@@ -11,9 +11,9 @@ from engine.core.types import (
     SetParameter,
     StartService,
 )
-from engine.platforms.action_context import ActionContext
-from engine.platforms.registry import change_module
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.registry import change_module
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.resources.bindings import LocalBinding

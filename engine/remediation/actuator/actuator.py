@@ -33,7 +33,6 @@ from engine.consensus.cluster.epoch_history import (
     keys_and_policy_in,
     share_with_previous,
 )
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.plan_nodes import (
     executing_service,
@@ -68,6 +67,7 @@ from engine.core.types import (
     Submission,
     UndoStepExecuted,
 )
+from engine.observe.fleet.manifest import Manifest
 from engine.remediation.actuator.authorization import (
     PLAN_EXPIRED,
     ActionRequest,

@@ -14,7 +14,6 @@ from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.certificate import certificate_digest, certificate_rejection_reason
 from engine.consensus.cluster.epoch_config import has_weak_quorum
 from engine.consensus.cluster.epoch_history import keys_and_policy_in
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.generic_actions import is_drain
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
@@ -30,6 +29,7 @@ from engine.core.types import (
     StepCleared,
     UndoRequested,
 )
+from engine.observe.fleet.manifest import Manifest
 from engine.remediation.actuator.approvals import (
     approval_objection,
     is_responder,

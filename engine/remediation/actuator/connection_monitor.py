@@ -16,13 +16,13 @@ from pathlib import Path
 import structlog
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.core.process.scheduler import next_tick
 from engine.core.types import ServiceName
-from engine.host.halted import is_stopped, tree_of
-from engine.host.netlink import diagnostic_socket, response_parts
-from engine.host.processes import descriptors_of
-from engine.host.procfs import PROC
+from engine.observe.fleet.manifest import ReportedFleetStatus, ServiceStatus
+from engine.observe.host.halted import is_stopped, tree_of
+from engine.observe.host.netlink import diagnostic_socket, response_parts
+from engine.observe.host.processes import descriptors_of
+from engine.observe.host.procfs import PROC
 from engine.remediation.actuator.kernel_sockets import (
     TcpSocketInfo,
     UnixSocketInfo,

@@ -12,11 +12,11 @@ from msgspec.structs import replace
 from engine.consensus.cluster.plan_nodes import executing_service
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import MAX_TEXT, GenericAction, GuardedAction, OutcomeKind, RunCommand
-from engine.platforms import user_commands
-from engine.platforms.action_context import ActionContext
-from engine.platforms.base_binding import MONITORED_ONLY
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms import user_commands
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.base_binding import MONITORED_ONLY
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.handler import ActionHandler
 from engine.remediation.actions.resumable import ResumableHandler
 from engine.remediation.resources.executor_store import (

@@ -11,16 +11,16 @@ from functools import partial
 import msgspec
 import structlog
 
-from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import Clock
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import Action, OutcomeKind, RedeployRelease, RestartService
-from engine.platforms import user_commands
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.status_parsing import is_release
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.fleet.manifest import ServiceStatus
+from engine.observe.platforms import user_commands
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.status_parsing import is_release
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import (
     LocalBinding,
     describe_action,

@@ -18,10 +18,10 @@ from engine.core.clock import Clock
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.process.scheduler import next_tick
 from engine.core.types import InstanceId, OutcomeKind, RuntimeParameterKind, SetParameter
-from engine.platforms import user_commands
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms import user_commands
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding, describe_adjustment
 from engine.remediation.resources.executor_store import (
     ExecutorStore,

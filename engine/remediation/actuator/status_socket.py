@@ -13,10 +13,10 @@ from pathlib import Path
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.core.process.scheduler import current_scheduler
 from engine.core.process.socket_file import serve_socket
-from engine.platforms.status_protocol import FOLLOW_REQUEST
+from engine.observe.fleet.manifest import FleetStatus
+from engine.observe.platforms.status_protocol import FOLLOW_REQUEST
 
 REQUEST_TIMEOUT_S = 0.25
 STATUS_INTERVAL_S = 1.0

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, assert_never
 
 from engine.core.aws import bindings as aws
 from engine.core.types import Action, Repair, RestartService, RuntimeParameterKind, SetParameter
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.registry import binding_types_by_tag
-from engine.platforms.status_parsing import is_release
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.registry import binding_types_by_tag
+from engine.observe.platforms.status_parsing import is_release
 
 if TYPE_CHECKING:
     LocalBinding = OrchestratorBinding

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from engine.core.exit_codes import with_restarts
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
 from engine.core.types import ChangeInitiator as Who
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 
 STEADY_MS = 10_000
 """A process that lives this long counts as stable. Docker resets its backoff after the same time."""

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.io.sqlite_files import check_integrity, disk_error_message, is_disk_error
 from engine.core.types import InstanceId, SetParameter
-from engine.platforms.custom_parameters import ObservedValue
+from engine.observe.fleet.manifest import ReleaseChange
+from engine.observe.platforms.custom_parameters import ObservedValue
 from engine.remediation.resources.instances import KnownInstance
 
 MAX_ACTION_RECORDS = 10_000

@@ -5,7 +5,7 @@ import hashlib
 import msgspec
 
 from engine.core.types import InstanceId
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 from engine.remediation.resources.bindings import LocalBinding
 
 NUMBER_BYTES = 6

@@ -7,9 +7,9 @@ import os
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
-from engine.host import kernel
-from engine.host.files import exists
-from engine.host.processes import proc_text
+from engine.observe.host import kernel
+from engine.observe.host.files import exists
+from engine.observe.host.processes import proc_text
 
 LOCK_FILES = (
     Path("/var/lib/dpkg/lock-frontend"),

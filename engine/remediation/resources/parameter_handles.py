@@ -3,11 +3,11 @@
 from typing import Protocol
 
 from engine.core.types import RuntimeParameterKind, SetParameter
-from engine.platforms import user_commands
-from engine.platforms.action_context import ActionContext
-from engine.platforms.custom_parameters import CustomParameter
-from engine.platforms.registry import change_module
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms import user_commands
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.custom_parameters import CustomParameter
+from engine.observe.platforms.registry import change_module
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.resources.bindings import LocalBinding, scalable_binding
 from engine.remediation.resources.parameter_reader import ParameterReader
 

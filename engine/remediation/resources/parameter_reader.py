@@ -9,17 +9,17 @@ from pathlib import Path
 
 import structlog
 
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.clock import Clock
-from engine.platforms import user_commands
-from engine.platforms.custom_parameters import (
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.platforms import user_commands
+from engine.observe.platforms.custom_parameters import (
     CustomParameter,
     ObservedValue,
     parameter_state,
     parse_parameter_output,
     record_value,
 )
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 

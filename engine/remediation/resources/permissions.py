@@ -2,9 +2,9 @@
 
 from collections.abc import Mapping, Sequence
 
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.permission import RequiredPermission
-from engine.platforms.registry import ORCHESTRATORS, binding_types, permissions_module
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.permission import RequiredPermission
+from engine.observe.platforms.registry import ORCHESTRATORS, binding_types, permissions_module
 from engine.remediation.resources.bindings import Binding
 
 

@@ -8,8 +8,6 @@ from contextlib import AsyncExitStack, closing, contextmanager
 import structlog
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.aws.bindings import AwsInstance
 from engine.core.clock import Clock
 from engine.core.lifecycle import ActionHold, LifecycleTracking, OrchestratorPhase, ProcessLifecycle
@@ -17,10 +15,12 @@ from engine.core.lifecycle import track_lifecycle as follow_life
 from engine.core.process.exit_watch import ExitWatch
 from engine.core.process.scheduler import current_scheduler
 from engine.core.types import ChangeInitiator as Who
-from engine.host.processes import proc_text
-from engine.platforms.action_context import LEFTOVER_SEARCHES, PastInstance
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.release_history import ReleaseHistory
+from engine.observe.fleet.manifest import ReportedFleetStatus, ServiceStatus
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.host.processes import proc_text
+from engine.observe.platforms.action_context import LEFTOVER_SEARCHES, PastInstance
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.release_history import ReleaseHistory
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.crash_loops import (
     CrashLoopState,

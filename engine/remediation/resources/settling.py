@@ -5,10 +5,10 @@ from collections.abc import Awaitable, Callable
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import Clock
 from engine.core.interfaces import ExecutorReport
 from engine.core.types import InstanceId, OutcomeKind
+from engine.observe.fleet.manifest import ServiceStatus
 
 
 class ExpectedState(msgspec.Struct, frozen=True):

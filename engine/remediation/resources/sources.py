@@ -7,11 +7,11 @@ would cost more than everything else.
 from collections.abc import Hashable, Mapping
 
 from engine.core.types import Action
-from engine.platforms.action_context import ActionContext
-from engine.platforms.event_stream import EventStream
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
-from engine.platforms.registry import BatchStateReader, change_module, state_module
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.event_stream import EventStream
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.parse_errors import PARSE_ERRORS, describe_parse_error
+from engine.observe.platforms.registry import BatchStateReader, change_module, state_module
 from engine.remediation.resources.bindings import LocalBinding
 
 

@@ -8,8 +8,8 @@ from typing import get_args
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.custom_parameters import (
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.custom_parameters import (
     CONFIGURABLE_PARAMETERS,
     MAX_CUSTOM_PARAMETERS,
     CustomParameter,

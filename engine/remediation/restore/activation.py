@@ -2,13 +2,13 @@
 
 from collections.abc import Sequence
 
-from engine.changes.observer import Part
-from engine.changes.read.host.processes import is_sleeping_loop, only_serves_files
-from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.types import ChangeKind, InstanceId, RestartService
-from engine.host.identity import is_root
-from engine.platforms.action_context import ActionContext
-from engine.platforms.registry import change_module
+from engine.observe.changes.observer import Part
+from engine.observe.changes.read.host.processes import is_sleeping_loop, only_serves_files
+from engine.observe.fleet.manifest import ServiceStatus
+from engine.observe.host.identity import is_root
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.registry import change_module
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.sources import change
 

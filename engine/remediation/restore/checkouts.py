@@ -15,15 +15,15 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.access.git import Git
-from engine.changes.read.host.private_files import FileAccess, parse_private_files
-from engine.changes.read.host.processes import writable_files
-from engine.changes.read.host.tracked_secrets import has_secret
-from engine.host.attributes import CAPABILITIES
-from engine.host.processes import all_pids
-from engine.host.users import NOBODY, User, controller_of, parse_user
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.access.git import Git
+from engine.observe.changes.read.host.private_files import FileAccess, parse_private_files
+from engine.observe.changes.read.host.processes import writable_files
+from engine.observe.changes.read.host.tracked_secrets import has_secret
+from engine.observe.host.attributes import CAPABILITIES
+from engine.observe.host.processes import all_pids
+from engine.observe.host.users import NOBODY, User, controller_of, parse_user
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore import heads
 from engine.remediation.restore.entries import read_entry, read_start
 from engine.remediation.restore.files import require_permitted

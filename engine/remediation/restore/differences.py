@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable, Mapping
 
-from engine.changes.observer import Part
 from engine.core.types import ChangeKind
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.observer import Part
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 
 _ByKey = Mapping[tuple[str, ChangeKind, str], Part]
 

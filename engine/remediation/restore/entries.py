@@ -12,14 +12,18 @@ from collections.abc import Generator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from engine.changes.observer import MAX_CONTENT_BYTES
-from engine.changes.store.program_copies import MAX_PROGRAM_BYTES, copy_program, open_program
 from engine.core.io.files import CREATE_EXCLUSIVE, PRIVATE
-from engine.host.as_user import call_as, holds_for, may_replace
-from engine.host.attributes import read_attributes, set_attributes
-from engine.host.processes import proc_path
-from engine.host.users import controller_of
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.observer import MAX_CONTENT_BYTES
+from engine.observe.changes.store.program_copies import (
+    MAX_PROGRAM_BYTES,
+    copy_program,
+    open_program,
+)
+from engine.observe.host.as_user import call_as, holds_for, may_replace
+from engine.observe.host.attributes import read_attributes, set_attributes
+from engine.observe.host.processes import proc_path
+from engine.observe.host.users import controller_of
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore.steps import MISSING, Entry, EntryKind, PathStep
 
 

@@ -11,15 +11,15 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.changes.ini_sections import replace_section
-from engine.changes.observer import Part
-from engine.changes.read.files import user_name
-from engine.host.as_user import is_other, may_change
-from engine.host.attributes import CAPABILITIES, SELINUX_LABEL
-from engine.host.processes import proc_path
-from engine.host.users import controller_of, parse_user, parse_users
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.ini_sections import replace_section
+from engine.observe.changes.observer import Part
+from engine.observe.changes.read.files import user_name
+from engine.observe.host.as_user import is_other, may_change
+from engine.observe.host.attributes import CAPABILITIES, SELINUX_LABEL
+from engine.observe.host.processes import proc_path
+from engine.observe.host.users import controller_of, parse_user, parse_users
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore.entries import edited_error, read_start
 from engine.remediation.restore.journal import apply_steps, reverse_steps
 from engine.remediation.restore.plan import UndoPlan

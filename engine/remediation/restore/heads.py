@@ -5,11 +5,11 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from engine.changes.access.git import Git
-from engine.changes.host.references import is_within
-from engine.host import processes
-from engine.host.as_user import call_as
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.access.git import Git
+from engine.observe.changes.host.references import is_within
+from engine.observe.host import processes
+from engine.observe.host.as_user import call_as
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore.steps import HeadStep
 
 REPLACED_REF = "refs/incident-commander/replaced"

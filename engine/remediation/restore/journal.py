@@ -10,7 +10,7 @@ import msgspec
 
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.types import InstanceId
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore import heads
 from engine.remediation.restore.entries import apply_path_step
 from engine.remediation.restore.plan import STAGED, make_directories

@@ -6,17 +6,17 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from engine.changes.machine.permissions import (
+from engine.core.types import RevertChange
+from engine.observe.changes.machine.permissions import (
     PathAccess,
     PermissionChange,
     access_digest,
     restore_command,
     restore_obstacle,
 )
-from engine.changes.read.machine.permissions import access_of
-from engine.core.types import RevertChange
-from engine.host.users import controller_of
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.read.machine.permissions import access_of
+from engine.observe.host.users import controller_of
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore.entries import pinned
 
 

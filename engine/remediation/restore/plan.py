@@ -9,13 +9,13 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from engine.changes.host.sqlite_format import MAGIC
-from engine.changes.read.files import user_name
-from engine.changes.store.program_copies import copy_program
 from engine.core.io.files import PRIVATE, fsync_directory
-from engine.host.as_user import holds_for, may_replace
-from engine.host.users import User
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.host.sqlite_format import MAGIC
+from engine.observe.changes.read.files import user_name
+from engine.observe.changes.store.program_copies import copy_program
+from engine.observe.host.as_user import holds_for, may_replace
+from engine.observe.host.users import User
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore.entries import edited_error, pinned, read_entry, read_start
 from engine.remediation.restore.steps import MISSING, Entry, EntryKind, HeadStep, PathStep, Step
 

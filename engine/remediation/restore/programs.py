@@ -4,9 +4,9 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.changes.observer import Part
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.observer import Part
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore.entries import edited_error
 from engine.remediation.restore.files import PathRestore, permitted_step, with_saved_access
 from engine.remediation.restore.plan import UndoPlan

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.host.users import User
+from engine.observe.host.users import User
 
 
 class EntryKind(StrEnum):

@@ -7,16 +7,16 @@ from contextlib import suppress
 
 import structlog
 
-from engine.changes.observer import Part
-from engine.host.as_user import run_as
-from engine.host.effects import SandboxTest
-from engine.host.local import HOST
-from engine.host.sandbox import ROOT, ExecutionContext, SandboxUnavailableError
-from engine.host.units import execution_context, read_unit
-from engine.host.users import NOBODY, User, parse_user, user_with_name
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.observer import Part
+from engine.observe.host.as_user import run_as
+from engine.observe.host.effects import SandboxTest
+from engine.observe.host.local import HOST
+from engine.observe.host.sandbox import ROOT, ExecutionContext, SandboxUnavailableError
+from engine.observe.host.units import execution_context, read_unit
+from engine.observe.host.users import NOBODY, User, parse_user, user_with_name
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 
 log = structlog.get_logger()
 

@@ -3,8 +3,6 @@
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from engine.changes.saved_states import SavedStates
-from engine.checks.runner import CheckScheduler
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.catalogues import DRAIN_INSTANCE, RESTART_EXHAUSTED
 from engine.core.clock import Clock
@@ -18,7 +16,9 @@ from engine.core.types import (
     StartService,
     StopQuery,
 )
-from engine.platforms.restorer import RESTORERS
+from engine.observe.changes.saved_states import SavedStates
+from engine.observe.checks.runner import CheckScheduler
+from engine.observe.platforms.restorer import RESTORERS
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.databases import (
     CloseIdleConnectionsHandler,

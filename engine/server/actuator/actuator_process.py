@@ -28,7 +28,6 @@ from engine.consensus.cluster.bootstrap import (
     wait_s,
 )
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
 from engine.core.clock import SystemClock
@@ -42,6 +41,7 @@ from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.process.until import run_until_event
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import Operation
+from engine.observe.fleet.manifest import Manifest
 from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.remediation.actuator.freeze_sync import FreezeSync

@@ -7,7 +7,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from engine.config.loader import EngineSettings, demo_settings_of, settings_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.interfaces import ActionKey, Executor, ExecutorReport
 from engine.core.paths import DataPaths
@@ -20,6 +19,7 @@ from engine.core.types import (
     Repair,
     SetParameter,
 )
+from engine.observe.fleet.manifest import Manifest
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actuator.actuator import ResumingExecutor
 from engine.remediation.actuator.status_socket import serve_status_socket

@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 
-from engine.checks.datastores.held_jobs import job_at_risk, queues_of
-from engine.checks.datastores.queues import stalled_worker
-from engine.checks.model import CheckReport, FindingSeverity
-from engine.checks.runner import CheckScheduler
 from engine.consensus.cluster.action_guards import is_worker_restart, stops_process
 from engine.core.types import RemediationPlan, Repair
+from engine.observe.checks.datastores.held_jobs import job_at_risk, queues_of
+from engine.observe.checks.datastores.queues import stalled_worker
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.checks.runner import CheckScheduler
 from engine.remediation.actions.action_log import ActionLog
 from engine.server.delivery.evidence_recorder import EvidenceRecorder
 

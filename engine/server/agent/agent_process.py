@@ -9,13 +9,27 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from engine.agents.detecting_window import create_window
-from engine.agents.planner import AgentPlanner
-from engine.agents.planning_schedule import ATTENTION_MS, PlanningSchedule, overload_pause_ms
-from engine.agents.records.accusations import Accusations
-from engine.agents.records.observation_recorder import ObservationRecorder
-from engine.agents.stopwatch import Now
-from engine.agents.vote.statement_log import StatementFile
+from engine.agents.planning.detecting_window import create_window
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.planning_schedule import (
+    ATTENTION_MS,
+    PlanningSchedule,
+    overload_pause_ms,
+)
+from engine.agents.planning.records.accusations import Accusations
+from engine.agents.planning.records.observation_recorder import ObservationRecorder
+from engine.agents.planning.stopwatch import Now
+from engine.agents.planning.vote.statement_log import StatementFile
+from engine.agents.recording.inputs import EntryApplied, RawRecord, TelemetryReset
+from engine.agents.recording.journal import DIRECTORY as JOURNAL_DIRECTORY
+from engine.agents.recording.journal import InputJournal
+from engine.agents.recording.repeated_maps import RepeatedMaps
+from engine.agents.symptoms.probe_evidence import (
+    incident_probe_targets,
+    latest_probe_results,
+    starting_services,
+    suspected_probe_targets,
+)
 from engine.config.loader import EngineSettings, settings_of
 from engine.config.reload import watch_settings
 from engine.consensus.bus.nats import connect_to_bus, create_and_publish_bus_key
@@ -28,7 +42,6 @@ from engine.consensus.cluster.bootstrap import (
 )
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.evidence import ByzantineEvidence
@@ -67,24 +80,15 @@ from engine.core.types import (
     TraceEvent,
     Vitals,
 )
-from engine.recording.inputs import EntryApplied, RawRecord, TelemetryReset
-from engine.recording.journal import DIRECTORY as JOURNAL_DIRECTORY
-from engine.recording.journal import InputJournal
-from engine.recording.repeated_maps import RepeatedMaps
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import ChangesObservation, ChecksObservation, Observation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.server.agent.agent_successor import wait_for_takeover
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import without_moved
 from engine.server.telemetry.demo_telemetry import collect_demo
-from engine.symptoms.probe_evidence import (
-    incident_probe_targets,
-    latest_probe_results,
-    starting_services,
-    suspected_probe_targets,
-)
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import ChangesObservation, ChecksObservation, Observation
-from engine.telemetry.sliding_window import SlidingWindow
 
 PLAN_INTERVAL_S = 0.25
 """Interval between planner steps while the ledger is idle. A new entry triggers a step at once."""

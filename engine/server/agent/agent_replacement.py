@@ -69,11 +69,11 @@ from engine.core.types import (
     PolicyChanged,
     Submission,
 )
+from engine.outputs.web.address import web_address
 from engine.remediation.actuator.socket_reply import format_refusal
 from engine.server.format_upgrade import backup_path
 from engine.server.operators.command_outcomes import CommandOutcomeTracker
 from engine.server.operators.device_links import DeviceLinks
-from engine.web.address import web_address
 
 MAIN = Path(__file__).resolve().parents[3] / "main.py"
 

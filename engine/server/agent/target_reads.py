@@ -5,15 +5,15 @@ from collections.abc import Callable, Mapping
 
 from msgspec.structs import replace
 
-from engine.changes.diffs import MAX_NAME_CHARS, MAX_VERSION_CHARS
-from engine.changes.masking import mask_label
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.scheduler import next_tick
 from engine.core.redaction import redact_configuration
+from engine.observe.changes.diffs import MAX_NAME_CHARS, MAX_VERSION_CHARS
+from engine.observe.changes.masking import mask_label
+from engine.observe.telemetry.samples import TargetObservation
+from engine.observe.telemetry.target_readings import TARGET_READERS
 from engine.remediation.resources.bindings import LocalBinding
-from engine.telemetry.samples import TargetObservation
-from engine.telemetry.target_readings import TARGET_READERS
 
 INTERVAL_S, TIMEOUT_S = 0.5, 60.0
 

@@ -20,7 +20,8 @@ from engine.core.net.token import read_token
 from engine.core.paths import DataPaths
 from engine.core.quantities import parse_duration_s
 from engine.core.types import ChangeKind, ChangeVerdict
-from engine.incidents.change_verification import (
+from engine.observe.telemetry.adapters.api_request import API_PREFIX, ApiRequest, ApiResponse
+from engine.reports.incidents.change_verification import (
     Verification,
     deployment_since,
     newest_deployment,
@@ -30,7 +31,6 @@ from engine.server.changes.change_views import MAX_AUTHOR_CHARS, ChangeViews
 from engine.stream.changes import PENDING, ShownChange
 from engine.stream.issued_tokens import Revocations
 from engine.stream.queries import InventoryQuery, QueryFailed
-from engine.telemetry.adapters.api_request import API_PREFIX, ApiRequest, ApiResponse
 
 VERDICT_PATH, FLAGGER_PATH = f"{API_PREFIX}/verdict", f"{API_PREFIX}/flagger"
 _METHODS = {API_PREFIX: "POST", VERDICT_PATH: "GET", FLAGGER_PATH: "POST"}

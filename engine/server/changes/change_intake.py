@@ -11,27 +11,8 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from engine.changes.diffs import MAX_NAME_CHARS
-from engine.changes.history import NO_STATE
-from engine.changes.machine.subjects import HOST
-from engine.changes.masking import mask_label
-from engine.changes.model import Change, ChangeReport, JudgedChange
-from engine.changes.rollbacks import changes_of_rollback
-from engine.changes.settings import ChangesConfig
-from engine.changes.status_releases import status_releases
-from engine.changes.store.change_log import (
-    ChangeCoverage,
-    ChangeLog,
-    open_change_log,
-    read_changes,
-    read_coverage,
-)
-from engine.changes.tracker import object_ref
-from engine.changes.verdicts.ids import Reason, has_worked
-from engine.checks.acceptance import ACCEPTED, Acceptance
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.consensus.state_machine.service_changes import updated_changes
 from engine.consensus.state_machine.state import AgreedChange
@@ -52,6 +33,28 @@ from engine.core.types import (
     StepExecuted,
     UndoStepExecuted,
 )
+from engine.observe.changes.diffs import MAX_NAME_CHARS
+from engine.observe.changes.history import NO_STATE
+from engine.observe.changes.machine.subjects import HOST
+from engine.observe.changes.masking import mask_label
+from engine.observe.changes.model import Change, ChangeReport, JudgedChange
+from engine.observe.changes.rollbacks import changes_of_rollback
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.status_releases import status_releases
+from engine.observe.changes.store.change_log import (
+    ChangeCoverage,
+    ChangeLog,
+    open_change_log,
+    read_changes,
+    read_coverage,
+)
+from engine.observe.changes.tracker import object_ref
+from engine.observe.changes.verdicts.ids import Reason, has_worked
+from engine.observe.checks.acceptance import ACCEPTED, Acceptance
+from engine.observe.fleet.manifest import FleetStatus, ReleaseChange
+from engine.observe.telemetry.change_reports import ChangeReports
+from engine.observe.telemetry.promql.releases import ImageRelease
+from engine.observe.telemetry.samples import ChangesObservation, Observation, StatusObservation
 from engine.remediation.resources.bindings import on_this_machine
 from engine.server.delivery.change_delivery import (
     ENGINE_SUBJECT,
@@ -62,9 +65,6 @@ from engine.server.delivery.change_delivery import (
     batch_digest,
 )
 from engine.server.delivery.change_socket import records_changes
-from engine.telemetry.change_reports import ChangeReports
-from engine.telemetry.promql.releases import ImageRelease
-from engine.telemetry.samples import ChangesObservation, Observation, StatusObservation
 
 MAX_RECENT = 200
 MAX_WAITING_WRITES = 4_096

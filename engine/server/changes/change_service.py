@@ -6,22 +6,22 @@ from collections.abc import AsyncGenerator, Callable, Collection, Iterator, Mapp
 from contextlib import asynccontextmanager, closing
 from functools import partial
 
-from engine.changes.meter import ChangeMeter, MeterInputs
-from engine.changes.observer import Observer
-from engine.changes.read.schemas import SchemaObserver
-from engine.changes.runner import ChangeRecorder
-from engine.changes.service_files import service_files
-from engine.changes.store.readings import StoredMeter
-from engine.changes.store.stored_tracker import StoredTracker
-from engine.checks.model import CheckedObject, CheckReport
-from engine.checks.runner import CheckScheduler
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.statistics import TrafficSummary
 from engine.config.loader import EngineSettings, manifest_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.redaction import redact_configuration
+from engine.observe.changes.meter import ChangeMeter, MeterInputs
+from engine.observe.changes.observer import Observer
+from engine.observe.changes.read.schemas import SchemaObserver
+from engine.observe.changes.runner import ChangeRecorder
+from engine.observe.changes.service_files import service_files
+from engine.observe.changes.store.readings import StoredMeter
+from engine.observe.changes.store.stored_tracker import StoredTracker
+from engine.observe.checks.model import CheckedObject, CheckReport
+from engine.observe.checks.runner import CheckScheduler
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.statistics import TrafficSummary
+from engine.observe.fleet.manifest import Manifest
 from engine.remediation.resources.bindings import LocalBinding, on_this_machine
 from engine.server.changes.host_observers import host_observers
 from engine.server.changes.platform_observers import platform_observers

@@ -7,26 +7,31 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from engine.changes.model import Change, JudgedChange, change_id
 from engine.consensus.cluster.operator_requests import ChangeStatusRequest, DescribeChangeRequest
 from engine.consensus.state_machine import IncidentStateMachine, service_changes
 from engine.core.codec import Malformed
 from engine.core.redaction import redact
 from engine.core.types import ChangeKind, ServiceName
-from engine.incidents.change_history import changes_with_prefix, logged_changes
-from engine.incidents.change_status import ChangeStatus
-from engine.incidents.change_verification import find_change, most_relevant
-from engine.incidents.views.change_facts import change_warnings, with_changes
-from engine.incidents.views.undo_progress import UndoProgress, undo_obstacle, undo_progress
-from engine.notify.engine_status import ActiveWarning
-from engine.notify.message import to_plain_line
+from engine.observe.changes.model import Change, JudgedChange, change_id
+from engine.observe.telemetry.change_reports import ChangeReports
+from engine.outputs.notify.engine_status import ActiveWarning
+from engine.outputs.notify.message import to_plain_line
+from engine.outputs.summary.change_text import (
+    diff_excerpt,
+    shown_change,
+    undo_reminders,
+    with_reversals,
+)
+from engine.outputs.summary.model import IncidentSummary
+from engine.outputs.summary.names import command_name, label, labelled_change
+from engine.reports.incidents.change_history import changes_with_prefix, logged_changes
+from engine.reports.incidents.change_status import ChangeStatus
+from engine.reports.incidents.change_verification import find_change, most_relevant
+from engine.reports.incidents.views.change_facts import change_warnings, with_changes
+from engine.reports.incidents.views.undo_progress import UndoProgress, undo_obstacle, undo_progress
 from engine.server.changes.change_intake import MAX_RECENT, ChangeIntake
 from engine.stream.changes import ChangeHistory, ShownChange
 from engine.stream.state import ScreenState
-from engine.summary.change_text import diff_excerpt, shown_change, undo_reminders, with_reversals
-from engine.summary.model import IncidentSummary
-from engine.summary.names import command_name, label, labelled_change
-from engine.telemetry.change_reports import ChangeReports
 
 MAX_STATUS_CHANGES = 16
 """Maximum number of changes in the reply to an operator, which has to fit into one message."""

@@ -5,15 +5,15 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.changes.host.launch import HostService
-from engine.changes.observer import Observer
-from engine.changes.read.host.observer import HostObserver
-from engine.changes.read.host.packages import PackageObserver
-from engine.changes.read.machine.observers import subject_observers
-from engine.changes.read.machine.permissions import PermissionObserver
-from engine.changes.settings import ChangesConfig
-from engine.changes.store.program_copies import ProgramCopies
 from engine.config.host_services import host_service
+from engine.observe.changes.host.launch import HostService
+from engine.observe.changes.observer import Observer
+from engine.observe.changes.read.host.observer import HostObserver
+from engine.observe.changes.read.host.packages import PackageObserver
+from engine.observe.changes.read.machine.observers import subject_observers
+from engine.observe.changes.read.machine.permissions import PermissionObserver
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.store.program_copies import ProgramCopies
 from engine.remediation.resources.bindings import LocalBinding
 
 

@@ -3,13 +3,13 @@
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 
-from engine.changes.observer import Observer
 from engine.config.loader import settings_of
 from engine.consensus.cluster.policy import automation_for
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.types import Policy
-from engine.platforms.observers import OBSERVERS, ObserverInputs
+from engine.observe.changes.observer import Observer
+from engine.observe.platforms.observers import OBSERVERS, ObserverInputs
 from engine.remediation.resources.bindings import LocalBinding
 
 SETTINGS_INTERVAL_S = 30.0

@@ -9,8 +9,8 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-from engine.checks.traffic.batches import Runner, in_batches, parse_journal_lines, run_here
-from engine.checks.traffic.streams import AccessLogStream
+from engine.observe.checks.traffic.batches import Runner, in_batches, parse_journal_lines, run_here
+from engine.observe.checks.traffic.streams import AccessLogStream
 
 
 class LogTap(Protocol):

@@ -7,30 +7,30 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from engine.checks.collector import Collector, ServiceTarget
-from engine.checks.collectors import machine_collectors
-from engine.checks.mapping.collectors import MapExtension
-from engine.checks.model import CheckReport
-from engine.checks.runner import CheckScheduler
-from engine.checks.synthetic.collectors import STATE_DIRECTORY, SyntheticInputs
-from engine.checks.traffic.collectors import TrafficInputs
-from engine.checks.traffic.streams import AccessLogStream
 from engine.config.loader import EngineSettings, manifest_of
-from engine.consensus.cluster.entry_points import user_facing_service
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.redaction import redact_example
+from engine.observe.checks.collector import Collector, ServiceTarget
+from engine.observe.checks.collectors import machine_collectors
+from engine.observe.checks.mapping.collectors import MapExtension
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.runner import CheckScheduler
+from engine.observe.checks.synthetic.collectors import STATE_DIRECTORY, SyntheticInputs
+from engine.observe.checks.traffic.collectors import TrafficInputs
+from engine.observe.checks.traffic.streams import AccessLogStream
+from engine.observe.fleet.entry_points import user_facing_service
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.topology.builder import known_connections
+from engine.observe.walk.model import WalkedService
+from engine.observe.work.collectors import work_collectors
+from engine.observe.work.read.consumers import with_services
 from engine.remediation.resources.bindings import in_cloud
 from engine.server.checks.fleet_hosts import FleetHosts
 from engine.server.delivery.check_socket import has_checks, has_machine_checks, serve_check_socket
 from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
 from engine.server.walks.start_collector import StartCollector
 from engine.server.walks.walk_collector import MachineState, WalkCollector
-from engine.topology.builder import known_connections
-from engine.walk.model import WalkedService
-from engine.work.collectors import work_collectors
-from engine.work.read.consumers import with_services
 
 ProcessLookup = Callable[[str], Sequence[tuple[str, int]]]
 """Returns the container ID, if any, and the main process of each running replica of a service."""

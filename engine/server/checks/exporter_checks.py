@@ -8,30 +8,30 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
-from engine.checks.collector import (
+from engine.config.loader import EngineSettings
+from engine.core.codec import Malformed
+from engine.core.redaction import redact_output
+from engine.observe.checks.collector import (
     CheckContext,
     CheckUnavailableError,
     Collector,
     CollectorResult,
 )
-from engine.checks.host.services import SERVICE_DOWN
-from engine.checks.model import CheckFinding, CollectorStatus, FindingSeverity
-from engine.config.loader import EngineSettings
-from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.codec import Malformed
-from engine.core.redaction import redact_output
+from engine.observe.checks.host.services import SERVICE_DOWN
+from engine.observe.checks.model import CheckFinding, CollectorStatus, FindingSeverity
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
+from engine.observe.telemetry.adapters.prometheus_discovered import LATE_SAMPLES, LiveReading
+from engine.observe.telemetry.adapters.prometheus_settings import PrometheusConfig
+from engine.observe.telemetry.environments import EnvironmentFilter
+from engine.observe.telemetry.promql.answers import QueryRejectedError, QueryTooLargeError, Sample
+from engine.observe.telemetry.promql.exporters.base import ExporterChecks
+from engine.observe.telemetry.promql.exporters.hosts import NodeChecks
+from engine.observe.telemetry.promql.exporters.stores import StoreChecks
+from engine.observe.telemetry.promql.reading import ServerReading
+from engine.observe.telemetry.promql.syntax import WINDOW, any_of
+from engine.observe.telemetry.service_names import ServiceNames
 from engine.remediation.resources.bindings import LocalBinding, on_this_machine
-from engine.telemetry.adapters.prometheus_api import PrometheusConnection, open_session
-from engine.telemetry.adapters.prometheus_discovered import LATE_SAMPLES, LiveReading
-from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
-from engine.telemetry.environments import EnvironmentFilter
-from engine.telemetry.promql.answers import QueryRejectedError, QueryTooLargeError, Sample
-from engine.telemetry.promql.exporters.base import ExporterChecks
-from engine.telemetry.promql.exporters.hosts import NodeChecks
-from engine.telemetry.promql.exporters.stores import StoreChecks
-from engine.telemetry.promql.reading import ServerReading
-from engine.telemetry.promql.syntax import WINDOW, any_of
-from engine.telemetry.service_names import ServiceNames
 
 MAX_SERVERS = 16
 """Maximum number of Prometheus servers whose history is kept across changes of the fleet."""

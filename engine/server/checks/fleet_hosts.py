@@ -7,13 +7,13 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine.checks.mapping.read.settings import NameCache
-from engine.checks.traffic.blocking import parse_address
 from engine.config.loader import EngineSettings
 from engine.consensus.bus.nats import read_credential
 from engine.consensus.bus.remote import read_remote_bus
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
+from engine.observe.checks.mapping.read.settings import NameCache
+from engine.observe.checks.traffic.blocking import parse_address
 from engine.stream.saved_engines import SavedEngine
 
 

@@ -4,21 +4,27 @@ import asyncio
 from collections.abc import Iterator, Sequence
 from functools import cached_property, partial
 
-from engine.checks.collector import Collector, ServiceTarget
-from engine.checks.mapping.collectors import MapCollector, MapExtension
-from engine.checks.model import CollectorStatus
-from engine.checks.runner import CheckScheduler
-from engine.checks.synthetic.collectors import STATE_DIRECTORY
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.streams import AccessLogStream
 from engine.config.loader import EngineSettings, manifest_of, settings_of
-from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.clock import Clock
 from engine.core.limitation import Limitation
 from engine.core.paths import DataPaths
-from engine.platforms.cluster_maps import CLUSTER_MAPS, ClusterMap
-from engine.platforms.observed_state import ObservedState
+from engine.observe.checks.collector import Collector, ServiceTarget
+from engine.observe.checks.mapping.collectors import MapCollector, MapExtension
+from engine.observe.checks.model import CollectorStatus
+from engine.observe.checks.runner import CheckScheduler
+from engine.observe.checks.synthetic.collectors import STATE_DIRECTORY
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.streams import AccessLogStream
+from engine.observe.fleet.manifest import Manifest, ReportedFleetStatus
+from engine.observe.platforms.cluster_maps import CLUSTER_MAPS, ClusterMap
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.topology.announcements import announcement_of
+from engine.observe.topology.model import DISCOVERY_SUBJECT, Connection, Omission
+from engine.observe.topology.peers import Announcement
+from engine.observe.topology.references import References, references_in
+from engine.observe.walk.cloud import CLOUD_COLLECTORS
+from engine.observe.walk.model import WalkedService
 from engine.remediation.resources.bindings import (
     LocalBinding,
     in_cloud,
@@ -31,12 +37,6 @@ from engine.server.checks.peer_exchange import PeerExchange
 from engine.server.checks.session_processes import SessionProcesses
 from engine.server.delivery.evidence_recorder import EvidenceRecorder
 from engine.server.walks.walked_services import monitored_services
-from engine.topology.announcements import announcement_of
-from engine.topology.model import DISCOVERY_SUBJECT, Connection, Omission
-from engine.topology.peers import Announcement
-from engine.topology.references import References, references_in
-from engine.walk.cloud import CLOUD_COLLECTORS
-from engine.walk.model import WalkedService
 
 
 class MachineMonitor:

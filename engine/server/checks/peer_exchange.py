@@ -5,11 +5,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from engine.checks.stored_value import StoredValue
 from engine.config.node_calls import missing_node_calls
 from engine.consensus.client import Overloaded
 from engine.consensus.cluster.epoch_config import amendments_of, catalogue_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.cluster.node_status import (
     PEERS_SUBJECT,
@@ -23,7 +21,9 @@ from engine.core.interfaces import Bus
 from engine.core.process.scheduler import next_tick
 from engine.core.signing import Ed25519Verifier, Signer
 from engine.core.types import AuthorId, NodeCall, Operation, WorkloadsChanged
-from engine.topology.peers import Announcement, Peers, within_limits
+from engine.observe.checks.stored_value import StoredValue
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.topology.peers import Announcement, Peers, within_limits
 
 POLL_INTERVAL_S = 2.0
 REPEAT_AT_POLLS, REPEAT_EVERY_POLLS = (0, 2, 5), 60

@@ -3,9 +3,9 @@
 from collections.abc import Collection
 from pathlib import Path
 
-from engine.checks.stored_value import StoredValue
-from engine.host.processes import proc_link
-from engine.platforms.observed_state import ObservedState
+from engine.observe.checks.stored_value import StoredValue
+from engine.observe.host.processes import proc_link
+from engine.observe.platforms.observed_state import ObservedState
 
 TERMINALS = ("/dev/pts/", "/dev/tty")
 

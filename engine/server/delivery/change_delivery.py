@@ -9,20 +9,20 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from engine.changes.machine.subjects import HOST
-from engine.changes.model import Change
-from engine.checks.acceptance import Acceptance
 from engine.core.codec import digest_of, encode
 from engine.core.interfaces import Bus
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.types import Digest, Policy
+from engine.observe.changes.machine.subjects import HOST
+from engine.observe.changes.model import Change
+from engine.observe.checks.acceptance import Acceptance
 from engine.stream.queries import Diagnostics, QueryFailed
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from engine.changes.runner import ChangeRecorder
-    from engine.consensus.cluster.fleet_manifest import Manifest
+    from engine.observe.changes.runner import ChangeRecorder
+    from engine.observe.fleet.manifest import Manifest
 
 ENGINE_SUBJECT = "changelog.engine"
 MAX_BATCH_BYTES = 256 << 10
@@ -85,8 +85,8 @@ class ChangeSender:
         Raises:
             QueryFailed: No part of the service is known.
         """
-        from engine.changes.inventory import list_items
         from engine.core.redaction import redact_configuration
+        from engine.observe.changes.inventory import list_items
         from engine.stream.inventories import as_answer
 
         known = self.recorder.stored.tracker.known() if self.recorder is not None else {}

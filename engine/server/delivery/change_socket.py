@@ -10,11 +10,12 @@ from pathlib import Path
 
 import msgspec
 
-from engine.changes.model import ChangeReport
-from engine.changes.runner import ChangeRecorder
 from engine.config.loader import EngineSettings
 from engine.core.clock import Clock
 from engine.core.process.socket_file import call_socket, run_until_disconnect, serve_socket
+from engine.observe.changes.model import ChangeReport
+from engine.observe.changes.runner import ChangeRecorder
+from engine.observe.telemetry.samples import ChangesObservation, Observation
 from engine.remediation.resources.bindings import on_this_machine
 from engine.server.delivery.check_socket import (
     CLIENT_TIMEOUT_S,
@@ -22,7 +23,6 @@ from engine.server.delivery.check_socket import (
     MAX_REPORT_BYTES,
     RECONNECT_DELAY_S,
 )
-from engine.telemetry.samples import ChangesObservation, Observation
 
 REPEAT_INTERVAL_S = 30.0
 """Time after which an unchanged report is repeated, for agents on other machines that have restarted."""

@@ -11,19 +11,19 @@ from pathlib import Path
 
 import msgspec
 
-from engine.checks.model import CheckReport
-from engine.checks.runner import CheckScheduler
-from engine.checks.settings import ChecksConfig
-from engine.checks.tracking import is_fix_target
 from engine.config.loader import EngineSettings
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.core.process.scheduler import current_scheduler
 from engine.core.process.socket_file import call_socket, run_until_disconnect, serve_socket
 from engine.core.redacted_fields import FieldRedactor
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.runner import CheckScheduler
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.tracking import is_fix_target
+from engine.observe.telemetry.samples import ChecksObservation, Observation
+from engine.observe.telemetry.source_register import SourceRegister
 from engine.remediation.resources.bindings import on_this_machine
-from engine.telemetry.samples import ChecksObservation, Observation
-from engine.telemetry.source_register import SourceRegister
 
 SOURCE_NAME = "direct checks"
 REPORT_INTERVAL_S = 2.0

@@ -6,9 +6,7 @@ from pathlib import Path
 import structlog
 from msgspec.structs import replace
 
-from engine.checks.evidence.describe import blocked_workers, occasion, summary_lines
-from engine.checks.evidence.model import EvidenceSnapshot, decode_snapshot, snapshot_digest
-from engine.checks.evidence.read.store import SnapshotStore
+from engine.agents.symptoms.probe_evidence import incident_probe_targets
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.state import IncidentStatus
@@ -16,14 +14,16 @@ from engine.core.codec import encode
 from engine.core.interfaces import Bus
 from engine.core.process.scheduler import next_tick
 from engine.core.types import AuthorId
-from engine.platforms.discovered import may_hold_queues
+from engine.observe.checks.evidence.describe import blocked_workers, occasion, summary_lines
+from engine.observe.checks.evidence.model import EvidenceSnapshot, decode_snapshot, snapshot_digest
+from engine.observe.checks.evidence.read.store import SnapshotStore
+from engine.observe.platforms.discovered import may_hold_queues
 from engine.server.delivery.evidence_recorder import (
     REQUEST_SUBJECT,
     SnapshotReceipt,
     SnapshotRequest,
 )
 from engine.stream.state import IncidentRow, ScreenState
-from engine.symptoms.probe_evidence import incident_probe_targets
 
 POLL_INTERVAL_S = 0.5
 REQUEST_POLLS = (0, 4, 20, 60)

@@ -13,17 +13,6 @@ import msgspec
 import structlog
 from msgspec.structs import replace
 
-from engine.checks.collector import Collector, ServiceTarget
-from engine.checks.evidence.model import (
-    EvidenceSnapshot,
-    SnapshotTrigger,
-    encode_snapshot,
-    snapshot_digest,
-)
-from engine.checks.evidence.read.machine import read_machine
-from engine.checks.evidence.read.store import SnapshotStore
-from engine.checks.evidence.selection import RequestLimiter, suspect_services
-from engine.checks.model import CheckReport, FindingSeverity
 from engine.consensus.client import Overloaded
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.core.clock import Clock
@@ -31,6 +20,17 @@ from engine.core.interfaces import Bus
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.redaction import redact_example
 from engine.core.types import EvidenceSaved, IncidentKey, Repair
+from engine.observe.checks.collector import Collector, ServiceTarget
+from engine.observe.checks.evidence.model import (
+    EvidenceSnapshot,
+    SnapshotTrigger,
+    encode_snapshot,
+    snapshot_digest,
+)
+from engine.observe.checks.evidence.read.machine import read_machine
+from engine.observe.checks.evidence.read.store import SnapshotStore
+from engine.observe.checks.evidence.selection import RequestLimiter, suspect_services
+from engine.observe.checks.model import CheckReport, FindingSeverity
 from engine.remediation.actuator.actuator import EVIDENCE_TIMEOUT_S, Reporter
 from engine.server.delivery.change_delivery import ChangeSender
 

@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 import structlog
 
-from engine.checks.collector import CheckUnavailableError, Collector
 from engine.config.loader import settings_of
 from engine.core.integrations import ExtensionPoint
 from engine.core.paths import DataPaths
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.process.socket_file import call_socket, serve_socket
 from engine.core.redacted_fields import redact_fields
+from engine.observe.checks.collector import CheckUnavailableError, Collector
 from engine.server.delivery.evidence_recorder import EvidenceRecorder
 from engine.stream.queries import (
     Diagnostics,
@@ -36,7 +36,7 @@ from engine.stream.queries import (
 )
 
 if TYPE_CHECKING:
-    from engine.checks.evidence.model import EvidenceSnapshot
+    from engine.observe.checks.evidence.model import EvidenceSnapshot
 
 TIMEOUT_S = 25.0
 """Time limit of one query, including its wait for a turn. The engine gives up after 30 s."""
@@ -133,7 +133,7 @@ class MachineReader:
         return self._evidence.machine.collectors()
 
     async def _snapshot(self, query: SnapshotQuery) -> Diagnostics:
-        from engine.incidents.diagnostics.machine import describe_snapshot
+        from engine.reports.incidents.diagnostics.machine import describe_snapshot
 
         if self._last is not None:
             wait_s = self._last[0] + SNAPSHOT_INTERVAL_S - time.monotonic()
@@ -148,8 +148,8 @@ class MachineReader:
 
 
 def _requests(collectors: Sequence[Collector], query: RequestsQuery) -> Diagnostics:
-    from engine.checks.traffic.collectors import TrafficCollector
-    from engine.incidents.diagnostics.requests import describe_requests
+    from engine.observe.checks.traffic.collectors import TrafficCollector
+    from engine.reports.incidents.diagnostics.requests import describe_requests
 
     for it in collectors:
         if isinstance(it, TrafficCollector):
@@ -160,10 +160,10 @@ def _requests(collectors: Sequence[Collector], query: RequestsQuery) -> Diagnost
 def _walk(collectors: Sequence[Collector], query: WalkQuery | HopQuery) -> Diagnostics:
     """Walk now. The query only selects among the sites and services of the map."""
     from engine.core.codec import Malformed
+    from engine.observe.walk.cloud import CloudCollector
+    from engine.observe.walk.model import Walk
+    from engine.observe.walk.printing import walk_lines, without_quotes
     from engine.server.walks.walk_collector import WalkCollector
-    from engine.walk.cloud import CloudCollector
-    from engine.walk.model import Walk
-    from engine.walk.printing import walk_lines, without_quotes
 
     walker = next((it for it in collectors if isinstance(it, WalkCollector)), None)
     clouds = [it for it in collectors if isinstance(it, CloudCollector)]
@@ -189,8 +189,8 @@ def _walk(collectors: Sequence[Collector], query: WalkQuery | HopQuery) -> Diagn
 
 def _sessions(collectors: Sequence[Collector], query: SessionsQuery) -> Diagnostics:
     """Describe the sessions that the checks read last. Nothing is sent to a database."""
-    from engine.checks.datastores.read.sql_collector import SqlCollector
-    from engine.incidents.diagnostics.sessions import describe_sessions
+    from engine.observe.checks.datastores.read.sql_collector import SqlCollector
+    from engine.reports.incidents.diagnostics.sessions import describe_sessions
 
     readers = {it.service: it.last_sessions for it in collectors if isinstance(it, SqlCollector)}
     names = [it for it in readers if query.service in ("", it)]

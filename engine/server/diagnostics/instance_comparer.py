@@ -3,15 +3,15 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 
-from engine.changes.comparison import compare, describe_comparison
-from engine.changes.inventory import Inventory
-from engine.consensus.cluster.instances import ENGINE_NODE, instances_of, siblings_of
+from engine.agents.diagnosis.scope import causes_of, scope_of
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.clock import Clock
 from engine.core.process.scheduler import next_tick
-from engine.diagnosis.scope import causes_of, scope_of
-from engine.notify.message import to_plain_line
+from engine.observe.changes.comparison import compare, describe_comparison
+from engine.observe.changes.inventory import Inventory
+from engine.observe.fleet.instances import ENGINE_NODE, instances_of, siblings_of
+from engine.outputs.notify.message import to_plain_line
 from engine.stream.inventories import from_answer
 from engine.stream.queries import Diagnostics, InventoryQuery, QueryFailed
 from engine.stream.state import Health, ServiceRow

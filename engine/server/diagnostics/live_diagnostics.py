@@ -4,13 +4,14 @@ import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from engine.checks.model import CheckReport
 from engine.config.loader import EngineSettings
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.redaction import redact_output
+from engine.observe.checks.model import CheckReport
+from engine.observe.telemetry.log_examples import LogExample, RecentExamples
 from engine.server.delivery.check_socket import run_checks_now
 from engine.server.diagnostics.diagnostic_socket import query_actuator
 from engine.stream.queries import (
@@ -31,7 +32,6 @@ from engine.stream.queries import (
     TracesQuery,
     WalkQuery,
 )
-from engine.telemetry.log_examples import LogExample, RecentExamples
 
 CHECKS_TIMEOUT_S = 7.0
 """How long a query waits for the checks. Slow ones keep their last result, which shows its age."""
@@ -66,7 +66,7 @@ class LiveDiagnostics:
         Raises:
             QueryFailed: The query is invalid, or its source does not respond.
         """
-        from engine.incidents.diagnostics import stored
+        from engine.reports.incidents.diagnostics import stored
 
         ledger, now_ms = self._paths.engine_ledger, self._clock.unix_ms()
         match query:
@@ -108,7 +108,7 @@ class LiveDiagnostics:
         return await asyncio.shield(task)
 
     async def _checks(self, query: ChecksQuery) -> Diagnostics:
-        from engine.incidents.diagnostics.machine import describe_reports
+        from engine.reports.incidents.diagnostics.machine import describe_reports
 
         fresh, missing = dict[str, CheckReport](), list[str]()
         if query.run_now:
@@ -122,8 +122,8 @@ class LiveDiagnostics:
         return Diagnostics(found.lines, (*missing, *found.missing))
 
     async def _log_patterns(self, query: LogPatternsQuery) -> Diagnostics:
-        from engine.incidents.diagnostics import stored
-        from engine.incidents.diagnostics.log_patterns import LogPatterns
+        from engine.reports.incidents.diagnostics import stored
+        from engine.reports.incidents.diagnostics.log_patterns import LogPatterns
 
         ledger, patterns = self._paths.engine_ledger, LogPatterns(query)
         period, gaps = await self._read(partial(stored.read_period, ledger, query, patterns.add))
@@ -138,8 +138,8 @@ class LiveDiagnostics:
     async def _promql(self, query: PromqlQuery) -> Diagnostics:
         import aiohttp
 
-        from engine.incidents.diagnostics.promql import INTERVALS, describe_response
-        from engine.telemetry.adapters import prometheus_api
+        from engine.observe.telemetry.adapters import prometheus_api
+        from engine.reports.incidents.diagnostics.promql import INTERVALS, describe_response
 
         settings = self._settings()
         servers = settings.prometheus if settings is not None else ()

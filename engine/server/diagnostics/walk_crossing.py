@@ -5,9 +5,9 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from msgspec.structs import replace
 
-from engine.topology.health import Availability
-from engine.walk.model import Cause, Step, Walk
-from engine.walk.printing import without_quotes
+from engine.observe.topology.health import Availability
+from engine.observe.walk.model import Cause, Step, Walk
+from engine.observe.walk.printing import without_quotes
 
 MAX_HOPS, MAX_DEPTH = 8, 3
 

@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from xmlrpc.client import Fault
 
 from engine.core.codec import Malformed
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.definitions import DEFINITIONS, Definition, DefinitionQueries
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.tool_query import ToolQueryError
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.definitions import DEFINITIONS, Definition, DefinitionQueries
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.tool_query import ToolQueryError
 from engine.remediation.resources.bindings import Binding
 
 QUERY_ERRORS = (

@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.core.integrations import ExtensionPoint
-from engine.host import files
-from engine.host.identity import own_pid
-from engine.host.procfs import PROC, read_listening_ports, read_process_stat
+from engine.observe.host import files
+from engine.observe.host.identity import own_pid
+from engine.observe.host.procfs import PROC, read_listening_ports, read_process_stat
 
 MAX_PROCESSES = 65_536
 DEFINITION_DIRECTORIES = ExtensionPoint[tuple[str, ...]]("definition_directories")

@@ -20,16 +20,19 @@ from engine.config.discovery.scan import list_services
 from engine.config.host_changes import HostScan, additions
 from engine.config.host_discovery import DiscoveryConfig, port_of, with_port
 from engine.config.loader import EngineSettings, with_discovered_workloads
-from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus, ServiceSpec
 from engine.core.io.files import replace_file
 from engine.core.io.shared_files import read_file
 from engine.core.types import MovedPort
-from engine.host.effects import RequestTest
-from engine.host.local import HOST
-from engine.host.processes import proc_link
-from engine.platforms.definitions import Definition
-from engine.platforms.discovered import DiscoveredService, DiscoveryResult
-from engine.platforms.discovery_options import DiscoveryOptions
+from engine.observe.fleet.manifest import Manifest, ReportedFleetStatus, ServiceSpec
+from engine.observe.host.effects import RequestTest
+from engine.observe.host.local import HOST
+from engine.observe.host.processes import proc_link
+from engine.observe.platforms.definitions import Definition
+from engine.observe.platforms.discovered import DiscoveredService, DiscoveryResult
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.telemetry.adapters.health_probe import run_health_check
+from engine.observe.telemetry.samples import HealthCheckResult
+from engine.observe.topology.model import Omission
 from engine.remediation.resources.bindings import has_no_manager
 from engine.server.checks.session_processes import TERMINALS
 from engine.server.discovery.host_definitions import (
@@ -37,9 +40,6 @@ from engine.server.discovery.host_definitions import (
     is_undefined,
     read_definition,
 )
-from engine.telemetry.adapters.health_probe import run_health_check
-from engine.telemetry.samples import HealthCheckResult
-from engine.topology.model import Omission
 
 MAX_PORTS_TRIED = 4
 MAX_HEALTH_SEARCHES = 3

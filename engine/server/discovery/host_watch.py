@@ -9,13 +9,13 @@ import structlog
 from engine.config.discovery.processes import shared_socket_tables
 from engine.config.host_changes import HostDifferences, HostScan, missing_calls
 from engine.config.loader import EngineSettings, with_discovered_workloads
-from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.types import WorkloadsChanged
-from engine.platforms.young_workers import MIN_WORKER_AGE_MS, SHORT_LIVED
+from engine.observe.fleet.manifest import Manifest, ReportedFleetStatus
+from engine.observe.platforms.young_workers import MIN_WORKER_AGE_MS, SHORT_LIVED
+from engine.observe.topology.model import Connection, Omission
+from engine.observe.topology.references import References
 from engine.server.discovery.host_fingerprint import Fingerprint, FingerprintReader
 from engine.server.discovery.host_scanner import HostScanner, ended_processes
-from engine.topology.model import Connection, Omission
-from engine.topology.references import References
 
 IDLE_SCAN_S = 600.0
 CHANGED_SCAN_S = 20.0

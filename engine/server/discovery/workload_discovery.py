@@ -12,12 +12,12 @@ from msgspec.structs import replace
 from engine.config.loader import EngineSettings, with_bindings
 from engine.config.workload_changes import WorkloadDifferences
 from engine.consensus.client import Overloaded
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.installation import COMMAND
 from engine.core.process.scheduler import current_scheduler
 from engine.core.types import Operation, WorkloadsChanged
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.workload_watch import WORKLOAD_SOURCES, WorkloadSource
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.workload_watch import WORKLOAD_SOURCES, WorkloadSource
 
 if TYPE_CHECKING:
     from engine.server.checks.machine_monitor import MachineMonitor

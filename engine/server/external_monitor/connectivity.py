@@ -10,11 +10,11 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from engine.notify.channels.pagerduty import EVENTS
-from engine.notify.settings import LOOPBACK, NotifyConfig
+from engine.observe.telemetry.adapters.health_probe import TCP, run_health_check
+from engine.observe.telemetry.samples import HealthCheckResult
+from engine.outputs.notify.channels.pagerduty import EVENTS
+from engine.outputs.notify.settings import LOOPBACK, NotifyConfig
 from engine.server.external_monitor.target import MonitorTarget
-from engine.telemetry.adapters.health_probe import TCP, run_health_check
-from engine.telemetry.samples import HealthCheckResult
 
 MAX_TARGETS = 3
 """Maximum number of targets to check. One response is enough."""

@@ -7,7 +7,7 @@ acknowledged the swarm's failure is paged again if the site goes down too.
 import re
 
 from engine.core.installation import COMMAND
-from engine.notify.engine_status import (
+from engine.outputs.notify.engine_status import (
     EngineStatusReport,
     EscalationAlarm,
     FieldLabel,
@@ -16,7 +16,7 @@ from engine.notify.engine_status import (
     NotificationStage,
     OpenProblem,
 )
-from engine.notify.message import to_plain_line
+from engine.outputs.notify.message import to_plain_line
 from engine.server.external_monitor.outage import Outage
 
 SUBJECT = "seen from outside"

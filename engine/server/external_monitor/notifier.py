@@ -18,11 +18,11 @@ from engine.core.io.toml_files import read_toml
 from engine.core.net.http_session import http_session
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Signer
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.journal import DeliveryJournal, open_journal
-from engine.notify.message import NotificationMessage
-from engine.notify.secrets import Secrets, variable_of
-from engine.notify.settings import NotifierProcessConfig, read_notify_config
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.journal import DeliveryJournal, open_journal
+from engine.outputs.notify.message import NotificationMessage
+from engine.outputs.notify.secrets import Secrets, variable_of
+from engine.outputs.notify.settings import NotifierProcessConfig, read_notify_config
 from engine.server.notifier.notifier_process import Notifier
 
 SituationSource = Callable[[str], EngineStatusReport]

@@ -13,18 +13,18 @@ from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.net.tls_client import system_context
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.settings import LOOPBACK
+from engine.observe.telemetry.adapters.health_probe import CheckResponse, CheckRunner, UrlCheck
+from engine.observe.telemetry.healthy_once import HealthyOnceUrls
+from engine.observe.telemetry.probe_schedule import RequestOutcome, RotationSlot
+from engine.observe.telemetry.samples import HealthCheckResult
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.settings import LOOPBACK
 from engine.server.external_monitor.connectivity import connectivity_targets, has_connectivity
 from engine.server.external_monitor.messages import short_failure_reason, situation_of
 from engine.server.external_monitor.notifier import has_channel, run_monitor_notifier
 from engine.server.external_monitor.outage import MonitorState
 from engine.server.external_monitor.outage_detector import OutageDetector, SiteProbeResult
 from engine.server.external_monitor.target import MonitorTarget, SwarmLink
-from engine.telemetry.adapters.health_probe import CheckResponse, CheckRunner, UrlCheck
-from engine.telemetry.healthy_once import HealthyOnceUrls
-from engine.telemetry.probe_schedule import RequestOutcome, RotationSlot
-from engine.telemetry.samples import HealthCheckResult
 
 PROBE_SLOT = RotationSlot(0, 3)
 """Probe as often as one of three agents: every 18 seconds while healthy, and every 6 otherwise."""

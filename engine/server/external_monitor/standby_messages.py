@@ -1,7 +1,7 @@
 """Turns an outage of the engine's host into the standby notifier's page. No I/O."""
 
 from engine.core.installation import COMMAND
-from engine.notify.engine_status import (
+from engine.outputs.notify.engine_status import (
     EngineStatusReport,
     FieldLabel,
     IncidentResolution,
@@ -9,9 +9,9 @@ from engine.notify.engine_status import (
     NotificationStage,
     OpenProblem,
 )
+from engine.outputs.summary.phrases import join_with_and
 from engine.server.external_monitor.standby_detector import EngineOutage
 from engine.server.external_monitor.standby_settings import StandbySettings
-from engine.summary.phrases import join_with_and
 
 MAX_LISTED_SERVICES = 5
 

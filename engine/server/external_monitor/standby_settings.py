@@ -7,8 +7,8 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.notify.secrets import Secrets, needed_secrets
-from engine.notify.settings import LOOPBACK, NotifierProcessConfig, NotifyConfig
+from engine.outputs.notify.secrets import Secrets, needed_secrets
+from engine.outputs.notify.settings import LOOPBACK, NotifierProcessConfig, NotifyConfig
 
 _OPTIONAL_SECRETS = {
     "pagerduty": "pagerduty-api-token",

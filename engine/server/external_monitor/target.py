@@ -6,7 +6,7 @@ from typing import Protocol
 import msgspec
 
 from engine.core.types import SloProbeReported
-from engine.notify.settings import NotifierProcessConfig
+from engine.outputs.notify.settings import NotifierProcessConfig
 
 
 class MonitorTarget(msgspec.Struct, frozen=True):

@@ -15,8 +15,8 @@ from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.io.shared_files import INBOX, OUTBOX, inbox_path, read_regular_file
 from engine.core.paths import RELAY_SOCKET_NAME, DataPaths
+from engine.observe.telemetry.sender_token import agent_token, agent_token_path, sender_token
 from engine.server.isolation.accounts import NODE_BUS, WEB
-from engine.telemetry.sender_token import agent_token, agent_token_path, sender_token
 
 MAX_CLAIM_BYTES = 4 << 10
 

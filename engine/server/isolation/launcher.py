@@ -20,6 +20,7 @@ from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.priority import raise_priority
 from engine.core.process.privileges import become_user, expose_directories
 from engine.core.process.server_binaries import nats_server
+from engine.outputs.web.address import web_directory
 from engine.server.data_dir.ownership import give_to_process
 from engine.server.isolation.accounts import (
     LOG_GROUPS,
@@ -29,7 +30,6 @@ from engine.server.isolation.accounts import (
     ensure_user,
     user_name,
 )
-from engine.web.address import web_directory
 
 
 def command_of(paths: DataPaths, size: int, name: str) -> list[str]:

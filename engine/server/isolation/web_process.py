@@ -11,13 +11,13 @@ from engine.core.process.child_config import read_child_config, write_child_conf
 from engine.core.process.logging_setup import log_to_stderr
 from engine.core.process.parent_watch import shutdown_event
 from engine.core.process.until import run_until_event
-from engine.notify.channel_setup import zone_of
-from engine.notify.settings import NotifyConfig
-from engine.web import device_routes
-from engine.web.app import WebApp
-from engine.web.hosting import engine_web_server
-from engine.web.server import PageServer
-from engine.web.site_socket import RemoteSite
+from engine.outputs.notify.channel_setup import zone_of
+from engine.outputs.notify.settings import NotifyConfig
+from engine.outputs.web import device_routes
+from engine.outputs.web.app import WebApp
+from engine.outputs.web.hosting import engine_web_server
+from engine.outputs.web.server import PageServer
+from engine.outputs.web.site_socket import RemoteSite
 
 
 def write_web_config(paths: DataPaths, config: NotifyConfig) -> None:

@@ -2,17 +2,17 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from engine.checks.network.catalogue import HOST_DOWN, HOST_ISOLATED
-from engine.consensus.cluster.finding_refs import finding_digest
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.quantities import format_time_span
 from engine.core.types import ActedWhilePartitioned, AuthorId
-from engine.notify.engine_status import UnreachableNode
+from engine.observe.checks.network.catalogue import HOST_DOWN, HOST_ISOLATED
+from engine.observe.fleet.finding_refs import finding_digest
+from engine.observe.fleet.manifest import Manifest
+from engine.outputs.notify.engine_status import UnreachableNode
+from engine.outputs.summary.findings import ledger_findings
 from engine.server.nodes.join_protocol import FRESH_MS
 from engine.server.nodes.permits import PARTITION_AFTER_MS
-from engine.summary.findings import ledger_findings
 
 SILENT_MS = 60_000
 """Silence after which a node is reported. A reboot or a network restart takes less."""

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
+from engine.observe.fleet.manifest import FleetStatus, Manifest
 
 
 class DuplicateService(NamedTuple):

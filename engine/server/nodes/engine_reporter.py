@@ -9,10 +9,10 @@ from engine.core.interfaces import Bus
 from engine.core.paths import DataPaths
 from engine.core.process.scheduler import next_tick
 from engine.core.signing import Ed25519Signer
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import Observation
 from engine.server.nodes.reporter import NodeTelemetryReporter
 from engine.server.nodes.reports import ENGINE
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.samples import Observation
 
 POLL_INTERVAL_S = 1.0
 

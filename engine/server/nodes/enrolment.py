@@ -21,7 +21,6 @@ from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer, read_r
 from engine.consensus.bus.server import is_local_host
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.join_tokens import name_key, names_in_use
 from engine.consensus.ledger.epoch_file import encode_epoch_proofs, read_unverified_epoch_proofs
 from engine.consensus.ledger.replay import Replay
@@ -46,8 +45,9 @@ from engine.core.types import (
     LedgerEntry,
     ServiceName,
 )
-from engine.notify.secrets import Secrets
-from engine.notify.settings import LOOPBACK, NotifierProcessConfig, NotifyConfig
+from engine.observe.fleet.manifest import Manifest
+from engine.outputs.notify.secrets import Secrets
+from engine.outputs.notify.settings import LOOPBACK, NotifierProcessConfig, NotifyConfig
 from engine.remediation.actuator.socket_reply import SocketReply, format_refusal
 from engine.server.external_monitor.standby_settings import StandbySettings, standby_channels
 from engine.server.nodes.bus_servers import BusServers

@@ -8,18 +8,24 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport
+from engine.agents.symptoms.probe_evidence import incident_probe_targets
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import ServiceSpec
-from engine.consensus.cluster.instances import ENGINE_NODE, entry_named
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.redaction import printable
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AuthorId
-from engine.incidents.views.status_report import fleet_status, status_lines, status_object
+from engine.observe.checks.model import CheckReport
+from engine.observe.fleet.instances import ENGINE_NODE, entry_named
+from engine.observe.fleet.manifest import ServiceSpec
+from engine.observe.topology.health import Availability
+from engine.observe.walk.addresses import is_local, parsed
+from engine.observe.walk.model import Step, StepResult, Walk
+from engine.observe.walk.printing import walk_lines
+from engine.outputs.summary.names import labelled_walk
 from engine.remediation.actuator.socket_reply import SocketReply
+from engine.reports.incidents.views.status_report import fleet_status, status_lines, status_object
 from engine.server.diagnostics.walk_crossing import continue_walk, on_node, without_log_lines
 from engine.server.nodes import query_protocol as protocol
 from engine.server.nodes.query_relay import QueryRelay
@@ -38,12 +44,6 @@ from engine.stream.queries import (
     WalkQuery,
 )
 from engine.stream.state import ScreenState
-from engine.summary.names import labelled_walk
-from engine.symptoms.probe_evidence import incident_probe_targets
-from engine.topology.health import Availability
-from engine.walk.addresses import is_local, parsed
-from engine.walk.model import Step, StepResult, Walk
-from engine.walk.printing import walk_lines
 
 MAX_ASKED_NODES = 8
 """Maximum number of machines that a query without a service is put to."""

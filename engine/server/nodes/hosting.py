@@ -22,7 +22,7 @@ from engine.core.process.server_binaries import nats_server
 from engine.core.process.supervisor import Child, Supervisor
 from engine.core.signing import KeyFileError
 from engine.core.types import AgentId
-from engine.host.cpu_time import cpu_seconds
+from engine.observe.host.cpu_time import cpu_seconds
 from engine.server.isolation.accounts import NODE_BUS
 from engine.server.isolation.processes import IsolatedProcesses
 from engine.server.nodes.bus_servers import FIRST_PORT, free_bus_address

@@ -11,11 +11,11 @@ from typing import Annotated
 import msgspec
 
 from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer
-from engine.consensus.cluster.fleet_manifest import MAX_SERVICES, CallSpec, ServiceSpec
 from engine.core.codec import Malformed, decode, encode
 from engine.core.installation import COMMAND
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import MAX_TEXT, AgentId, AuthorId, Digest, ServiceName, Signed
+from engine.observe.fleet.manifest import MAX_SERVICES, CallSpec, ServiceSpec
 from engine.server.external_monitor.standby_detector import MAX_OUTAGES, EngineOutage
 from engine.stream.saved_engines import is_name
 from engine.stream.wire import ABOUT_NODE_REQUEST

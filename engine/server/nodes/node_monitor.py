@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from engine.consensus.bus.remote import read_remote_bus
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.node_status import (
     FREEZE_SUBJECT,
     INFO_SUBJECT,
@@ -25,7 +24,9 @@ from engine.core.process.release import version_running
 from engine.core.process.scheduler import next_tick
 from engine.core.signing import Verifier
 from engine.core.types import AuthorId, EnrolledRole
-from engine.notify.engine_status import EngineStatusReport
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.samples import Observation, StatusObservation
+from engine.outputs.notify.engine_status import EngineStatusReport
 from engine.remediation.resources.bindings import Binding
 from engine.remediation.user_actions import BindingsWithActions, UserAction
 from engine.server.nodes.enrolment import request_of, server_at
@@ -33,7 +34,6 @@ from engine.server.nodes.join_protocol import decode_unverified_request
 from engine.server.nodes.node_registry import NodeRegistry
 from engine.server.nodes.reports import ENGINE
 from engine.stream.state import ScreenState
-from engine.telemetry.samples import Observation, StatusObservation
 
 REFRESH_EVERY_S = 1.0
 MAX_NOTICES = 8

@@ -7,13 +7,13 @@ import msgspec
 
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.cluster.node_status import FreezeStatus, NodeInfo, actuator_keys, node_name
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.types import AuthorId, EnrolledRole, ServiceName
-from engine.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
+from engine.observe.fleet.manifest import FleetStatus, Manifest
+from engine.outputs.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
 from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.remediation.user_actions import UserAction
 from engine.server.nodes.duplicates import DuplicateServiceDetector

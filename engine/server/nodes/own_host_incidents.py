@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from engine.checks.network.catalogue import HOST_DOWN
-from engine.notify.engine_status import EngineStatusReport, OpenProblem
+from engine.observe.checks.network.catalogue import HOST_DOWN
+from engine.outputs.notify.engine_status import EngineStatusReport, OpenProblem
 from engine.server.nodes.reports import ENGINE
 
 HOLD_MS = 120_000

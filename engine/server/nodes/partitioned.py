@@ -12,13 +12,13 @@ import msgspec
 import structlog
 
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, digest_of
 from engine.core.interfaces import ActionKey, Executor, ExecutorReport
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.types import ActedWhilePartitioned, OutcomeKind, Repair, RestartService
+from engine.observe.fleet.manifest import FleetStatus, Manifest
 from engine.remediation.actuator.actuator import Reporter, ResumingExecutor
 from engine.server.nodes.permits import AgentContacts, permitted_restarts
 

@@ -6,9 +6,9 @@ expiry. No agent is reachable, so the node checks the permit itself.
 
 from collections.abc import Collection, Mapping, Sequence
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest, Permit, ServiceStatus
 from engine.core.lifecycle import CLEAN_EXIT, ProcessLifecycleState
 from engine.core.types import ActedWhilePartitioned, AgentId, RestartService
+from engine.observe.fleet.manifest import FleetStatus, Manifest, Permit, ServiceStatus
 
 PARTITION_AFTER_MS = 15_000
 """Time without enough agents after which a node is cut off. A bus server restart takes a tenth of this."""

@@ -13,7 +13,6 @@ from engine.consensus.bus.nats import NatsBus, connect_to_bus
 from engine.consensus.client import Submitter
 from engine.consensus.cluster.bootstrap import wait_for_genesis
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.ledger.epoch_file import (
@@ -30,6 +29,8 @@ from engine.core.process.release import release_running
 from engine.core.process.until import run_until_event
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AgentId, AuthorId
+from engine.observe.fleet.manifest import FleetStatus, Manifest
+from engine.observe.telemetry.samples import Observation, StatusObservation
 from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.freeze_sync import FreezeSync
 from engine.remediation.actuator.journal import ActionJournal
@@ -53,7 +54,6 @@ from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.server.telemetry.log_sources import logged_services
 from engine.stream.link import EngineUnavailable
 from engine.stream.remote import NotAdmitted
-from engine.telemetry.samples import Observation, StatusObservation
 
 RENEW_EVERY_S = 30.0
 """Interval for checking whether an epoch was missed. Announcements on the bus are not repeated."""

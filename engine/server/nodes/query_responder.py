@@ -12,7 +12,7 @@ import structlog
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.signing import KeyFileError
-from engine.incidents.views.log_tail import LogTails
+from engine.reports.incidents.views.log_tail import LogTails
 from engine.server.diagnostics.diagnostic_socket import MachineReader
 from engine.server.nodes.engine_link import EngineLink
 from engine.server.nodes.membership import NodeCredentials

@@ -5,14 +5,17 @@ from collections.abc import Callable, Sequence
 import structlog
 
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.interfaces import Bus
 from engine.core.signing import Verifier
 from engine.core.types import AuthorId
-from engine.notify.engine_status import UnreachableNode
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import Observation, StatusObservation
+from engine.observe.telemetry.source_register import SourceRegister, SourceTracker
+from engine.outputs.notify.engine_status import UnreachableNode
 from engine.server.nodes.absences import NodeAbsenceTracker
 from engine.server.nodes.reports import (
     ENGINE,
@@ -21,9 +24,6 @@ from engine.server.nodes.reports import (
     statuses_in,
     unpack_report,
 )
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.samples import Observation, StatusObservation
-from engine.telemetry.source_register import SourceRegister, SourceTracker
 
 REPORT_INTERVAL_MS = 1_000
 """A healthy node sends a report at this interval."""

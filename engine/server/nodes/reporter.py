@@ -9,14 +9,14 @@ from engine.core.codec import MAX_FRAME_BYTES
 from engine.core.interfaces import Bus
 from engine.core.signing import Signer
 from engine.core.types import AuthorId, Digest
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import Observation
 from engine.server.nodes.reports import (
     MAX_REPORT_ITEMS,
     NodeTelemetryReport,
     encode_observations,
     signed_report,
 )
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.samples import Observation
 
 REPORT_INTERVAL_S = 1.0
 BATCH_DELAY_S = 0.05

@@ -10,17 +10,17 @@ from typing import Annotated
 
 import msgspec
 
-from engine.changes.model import MAX_REPORTED_CHANGES, MAX_UNREADABLE, ChangeReport
-from engine.checks.model import MAX_FINDINGS, MAX_ROUTES, MAX_WORK, CheckReport
-from engine.checks.reachability import MAX_PROBES
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, ChangeObserved, Digest, Signed
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.samples import (
+from engine.observe.changes.model import MAX_REPORTED_CHANGES, MAX_UNREADABLE, ChangeReport
+from engine.observe.checks.model import MAX_FINDINGS, MAX_ROUTES, MAX_WORK, CheckReport
+from engine.observe.checks.reachability import MAX_PROBES
+from engine.observe.fleet.manifest import FleetStatus, Manifest
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import (
     AlertObservation,
     ChangesObservation,
     ChecksObservation,
@@ -33,8 +33,8 @@ from engine.telemetry.samples import (
     StatusObservation,
     UsageObservation,
 )
-from engine.topology.builder import MAX_SITES
-from engine.topology.nodes import on_node
+from engine.observe.topology.builder import MAX_SITES
+from engine.observe.topology.nodes import on_node
 
 ENGINE = AuthorId("engine")
 """The author ID under which the engine signs reports about its own host, which is not a node."""

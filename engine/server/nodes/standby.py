@@ -22,8 +22,8 @@ from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.process.until import run_until_event
 from engine.core.types import AgentId, AuthorId
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.settings import NotifierProcessConfig
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.settings import NotifierProcessConfig
 from engine.server.external_monitor.standby_detector import (
     EngineOutage,
     StandbyDetector,

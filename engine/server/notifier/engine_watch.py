@@ -14,7 +14,6 @@ from pathlib import Path
 import msgspec
 
 from engine.consensus.cluster import genesis
-from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, read_manifest
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.io.files import MIN_FREE_BYTES
@@ -25,9 +24,10 @@ from engine.core.process.exit_record import read_all_exits, read_exits
 from engine.core.process.instance_lock import lock_holder_pid
 from engine.core.process.scheduler import next_tick
 from engine.core.process.socket_file import call_socket
-from engine.host.procfs import read_process_state
-from engine.notify.engine_status import EngineStatusReport, WatchedService
-from engine.notify.self_monitoring import ENGINE_SILENCE_MS, FailingService, Observed
+from engine.observe.fleet.manifest import ReportedFleetStatus, read_manifest
+from engine.observe.host.procfs import read_process_state
+from engine.outputs.notify.engine_status import EngineStatusReport, WatchedService
+from engine.outputs.notify.self_monitoring import ENGINE_SILENCE_MS, FailingService, Observed
 
 POLL_INTERVAL_S, IDLE_POLL_INTERVAL_S = 2.0, 4.0
 RESOURCE_TEST_INTERVAL_MS = 10_000

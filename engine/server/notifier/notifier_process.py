@@ -20,42 +20,42 @@ from engine.core.process.child_config import read_child_config, write_child_conf
 from engine.core.process.instance_lock import init_locked_process, lock_holder_pid
 from engine.core.process.scheduler import current_scheduler, next_tick
 from engine.core.signing import Ed25519Signer, KeyFileError, Signer
-from engine.notify.addresses import AddressBook, channel_hosts
-from engine.notify.ask_subprocess import AskRunner
-from engine.notify.aws_secrets import ReferencedSecrets
-from engine.notify.channel_setup import build_channels, zone_of
-from engine.notify.channels.discord import DiscordChannel
-from engine.notify.channels.discord_clicks import DiscordClicks
-from engine.notify.channels.handover import previously_delivered_alarms
-from engine.notify.channels.pagerduty_responses import PagerDutyResponsePoller
-from engine.notify.channels.slack import SlackChannel
-from engine.notify.channels.slack_clicks import SlackClicks
-from engine.notify.channels.slack_questions import SlackQuestionHandler
-from engine.notify.channels.telegram import TelegramChannel
-from engine.notify.channels.telegram_responses import TelegramResponseListener
-from engine.notify.delivery import DeliveryMode
-from engine.notify.dispatcher import ChannelProfile, Dispatcher
-from engine.notify.engine_socket import serve_engine
-from engine.notify.engine_status import (
+from engine.outputs.notify.addresses import AddressBook, channel_hosts
+from engine.outputs.notify.ask_subprocess import AskRunner
+from engine.outputs.notify.aws_secrets import ReferencedSecrets
+from engine.outputs.notify.channel_setup import build_channels, zone_of
+from engine.outputs.notify.channels.discord import DiscordChannel
+from engine.outputs.notify.channels.discord_clicks import DiscordClicks
+from engine.outputs.notify.channels.handover import previously_delivered_alarms
+from engine.outputs.notify.channels.pagerduty_responses import PagerDutyResponsePoller
+from engine.outputs.notify.channels.slack import SlackChannel
+from engine.outputs.notify.channels.slack_clicks import SlackClicks
+from engine.outputs.notify.channels.slack_questions import SlackQuestionHandler
+from engine.outputs.notify.channels.telegram import TelegramChannel
+from engine.outputs.notify.channels.telegram_responses import TelegramResponseListener
+from engine.outputs.notify.delivery import DeliveryMode
+from engine.outputs.notify.dispatcher import ChannelProfile, Dispatcher
+from engine.outputs.notify.engine_socket import serve_engine
+from engine.outputs.notify.engine_status import (
     FAILING_CHANNEL,
     FAILING_HANDOVER,
     EngineStatusReport,
     NotifierReply,
 )
-from engine.notify.heartbeat import Heartbeat
-from engine.notify.journal import DeliveryJournal, open_journal
-from engine.notify.message import NotificationMessage, message_of
-from engine.notify.message import format_time_of_day as time_of_day
-from engine.notify.responses import NotificationResponse
-from engine.notify.secrets import SECRET_VARIABLES, Secrets
-from engine.notify.self_monitoring import ENGINE_SILENCE_MS, NOTHING_OBSERVED
-from engine.notify.sender import DesiredNotification, Sender
-from engine.notify.settings import TEST_VARIABLE, NotifierProcessConfig, NotifyConfig
-from engine.notify.startup_check import StartupCheck
+from engine.outputs.notify.heartbeat import Heartbeat
+from engine.outputs.notify.journal import DeliveryJournal, open_journal
+from engine.outputs.notify.message import NotificationMessage, message_of
+from engine.outputs.notify.message import format_time_of_day as time_of_day
+from engine.outputs.notify.responses import NotificationResponse
+from engine.outputs.notify.secrets import SECRET_VARIABLES, Secrets
+from engine.outputs.notify.self_monitoring import ENGINE_SILENCE_MS, NOTHING_OBSERVED
+from engine.outputs.notify.sender import DesiredNotification, Sender
+from engine.outputs.notify.settings import TEST_VARIABLE, NotifierProcessConfig, NotifyConfig
+from engine.outputs.notify.startup_check import StartupCheck
+from engine.outputs.web.address import read_web_address
+from engine.outputs.web.pages import IncidentWebPages
+from engine.outputs.web.site_socket import serve_site
 from engine.server.notifier.engine_watch import EngineWatch
-from engine.web.address import read_web_address
-from engine.web.pages import IncidentWebPages
-from engine.web.site_socket import serve_site
 
 DISPATCH_INTERVAL_S, IDLE_DISPATCH_INTERVAL_S = 0.25, 4.0
 ENGINE_POLL_INTERVAL_S, MAX_WITHOUT_ENGINE_S = 1.0, 86_400.0

@@ -13,8 +13,11 @@ from engine.core.codec import Malformed, decode
 from engine.core.installation import COMMAND
 from engine.core.signing import Domain, Verifier
 from engine.core.types import AuthorId, ClientScope, CommandId, PlanRequested, Signed, Submission
-from engine.incidents.proposals.planning import prepare_plan, proposal_result
-from engine.incidents.proposals.protocol import (
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.message import to_plain_line
+from engine.remediation.actuator.socket_reply import format_refusal
+from engine.reports.incidents.proposals.planning import prepare_plan, proposal_result
+from engine.reports.incidents.proposals.protocol import (
     ClientRequest,
     PlanQuery,
     ProposalResult,
@@ -22,11 +25,8 @@ from engine.incidents.proposals.protocol import (
     SignedProposal,
     rationale_digest,
 )
-from engine.incidents.proposals.text_store import read_proposal_texts, save_proposal_text
-from engine.notify.message import to_plain_line
-from engine.remediation.actuator.socket_reply import format_refusal
+from engine.reports.incidents.proposals.text_store import read_proposal_texts, save_proposal_text
 from engine.server.operators.command_outcomes import OperatorCommandOutcome
-from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_REFUSAL_CHARACTERS = 4_000
 

@@ -10,7 +10,7 @@ from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.signing import Verifier
-from engine.platforms.tool_query import ToolQueryError, query_tool
+from engine.observe.platforms.tool_query import ToolQueryError, query_tool
 from engine.remediation.actuator.socket_reply import SocketReply, format_refusal
 from engine.stream.remote_queries import CLIENT_COLUMNS_ENV, remote_query_error, zone_name
 

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from engine.config.loader import EngineSettings, demo_settings_of
 from engine.consensus.cluster.bootstrap import wait_for_file
-from engine.consensus.cluster.fleet_manifest import read_endpoints
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
-from engine.telemetry.cadence import EVERY_SECOND
-from engine.telemetry.shop_counters import CounterScraper
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import read_endpoints
+from engine.observe.telemetry.cadence import EVERY_SECOND
+from engine.observe.telemetry.shop_counters import CounterScraper
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 if TYPE_CHECKING:
     from engine.server.telemetry.live_telemetry import LiveTelemetrySources

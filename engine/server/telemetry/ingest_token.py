@@ -8,7 +8,7 @@ from engine.config.loader import EngineSettings, IngestConfig
 from engine.core.aws.secret_store import AWS_SECRETS
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.telemetry.sender_token import checked_token, sender_token
+from engine.observe.telemetry.sender_token import checked_token, sender_token
 
 log = structlog.get_logger()
 

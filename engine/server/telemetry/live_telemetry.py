@@ -18,49 +18,49 @@ from typing import TYPE_CHECKING
 import structlog
 
 from engine.config.loader import EngineSettings
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.io.shared_files import granted
 from engine.core.net.access import ListenConfig
 from engine.core.net.host_names import host_in
 from engine.core.paths import DataPaths
 from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler
-from engine.platforms.base_binding import OrchestratorBinding
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.telemetry.adapters.api_request import ApiHandler
+from engine.observe.telemetry.adapters.health_checks import HealthChecker
+from engine.observe.telemetry.adapters.health_probe import CheckRunner, UrlCheck
+from engine.observe.telemetry.adapters.intake import Intake
+from engine.observe.telemetry.adapters.local_status import LocalStatus
+from engine.observe.telemetry.adapters.prometheus_api import PrometheusQueries
+from engine.observe.telemetry.adapters.prometheus_discovered import DiscoveredMetrics
+from engine.observe.telemetry.adapters.synthetic_probe import SyntheticProbe, entry_service
+from engine.observe.telemetry.environments import EnvironmentFilter
+from engine.observe.telemetry.followed_logs import FollowedLogs
+from engine.observe.telemetry.healthy_once import HealthyOnceUrls
+from engine.observe.telemetry.ingest import MAX_UNKNOWN_SERVICES as MAX_UNKNOWN_SERVICES
+from engine.observe.telemetry.ingest import Ingest, Sinks
+from engine.observe.telemetry.logs import LineSink
+from engine.observe.telemetry.new_exceptions import ExceptionWatch
+from engine.observe.telemetry.probe_schedule import RotationSlot
+from engine.observe.telemetry.process_metrics import EVERY_MS, ProcessSampler
+from engine.observe.telemetry.promql.releases import ImageRelease
+from engine.observe.telemetry.provenance import DirectSenders
+from engine.observe.telemetry.records import Batch, LogRecord, MetricPoint, Record, TraceSpan
+from engine.observe.telemetry.samples import ChecksObservation, Observation, StatusObservation
+from engine.observe.telemetry.sender_token import agent_token
+from engine.observe.telemetry.served_services import ServedServices
+from engine.observe.telemetry.shedding import Budget
+from engine.observe.telemetry.source_register import SourceRegister
 from engine.remediation.resources.bindings import on_aws, on_this_machine
 from engine.server.delivery.change_socket import follow_changes, records_changes
 from engine.server.delivery.check_socket import follow_checks, has_checks, has_machine_checks
 from engine.server.telemetry.ingest_token import ingest_token
 from engine.server.telemetry.log_sources import LogSources
-from engine.telemetry.adapters.api_request import ApiHandler
-from engine.telemetry.adapters.health_checks import HealthChecker
-from engine.telemetry.adapters.health_probe import CheckRunner, UrlCheck
-from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.local_status import LocalStatus
-from engine.telemetry.adapters.prometheus_api import PrometheusQueries
-from engine.telemetry.adapters.prometheus_discovered import DiscoveredMetrics
-from engine.telemetry.adapters.synthetic_probe import SyntheticProbe, entry_service
-from engine.telemetry.environments import EnvironmentFilter
-from engine.telemetry.followed_logs import FollowedLogs
-from engine.telemetry.healthy_once import HealthyOnceUrls
-from engine.telemetry.ingest import MAX_UNKNOWN_SERVICES as MAX_UNKNOWN_SERVICES
-from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.logs import LineSink
-from engine.telemetry.new_exceptions import ExceptionWatch
-from engine.telemetry.probe_schedule import RotationSlot
-from engine.telemetry.process_metrics import EVERY_MS, ProcessSampler
-from engine.telemetry.promql.releases import ImageRelease
-from engine.telemetry.provenance import DirectSenders
-from engine.telemetry.records import Batch, LogRecord, MetricPoint, Record, TraceSpan
-from engine.telemetry.samples import ChecksObservation, Observation, StatusObservation
-from engine.telemetry.sender_token import agent_token
-from engine.telemetry.served_services import ServedServices
-from engine.telemetry.shedding import Budget
-from engine.telemetry.source_register import SourceRegister
 
 if TYPE_CHECKING:
-    from engine.telemetry.adapters.raw_request import RawIngestRequest
-    from engine.telemetry.relay import IngestRelay
-    from engine.topology.model import Site
+    from engine.observe.telemetry.adapters.raw_request import RawIngestRequest
+    from engine.observe.telemetry.relay import IngestRelay
+    from engine.observe.topology.model import Site
 
 DRAIN_INTERVAL_S = 0.25
 BUSY_AFTER_RECORDS_MS = 90_000
@@ -297,8 +297,8 @@ class LiveTelemetrySources:
         If the processes run on separate machines, there is no shared port and each has only its own.
         """
         # Import lazily: OpenTelemetry's message types take a tenth of a small process's memory.
-        from engine.telemetry.adapters.listener import serve_ingest
-        from engine.telemetry.relay import IngestRelay, receive_relayed
+        from engine.observe.telemetry.adapters.listener import serve_ingest
+        from engine.observe.telemetry.relay import IngestRelay, receive_relayed
 
         doors = self._settings.doors
         assert doors is not None
@@ -351,7 +351,7 @@ class LiveTelemetrySources:
 
         If the queue is full, wait. Meanwhile the engine buffers or drops further requests.
         """
-        from engine.telemetry.adapters.raw_request import IngestRejection, read
+        from engine.observe.telemetry.adapters.raw_request import IngestRejection, read
 
         try:
             batch = await asyncio.to_thread(read, sent, self._fleet_names)
@@ -365,8 +365,8 @@ class LiveTelemetrySources:
     def _watch_aws(self, tasks: asyncio.TaskGroup) -> None:
         # Import lazily: boto3 takes half a second to import.
         from engine.core.aws.clients import client
-        from engine.telemetry.adapters.aws_status import TIMEOUT_S, AwsStatus
-        from engine.telemetry.adapters.cloudwatch_source import CloudWatch
+        from engine.observe.telemetry.adapters.aws_status import TIMEOUT_S, AwsStatus
+        from engine.observe.telemetry.adapters.cloudwatch_source import CloudWatch
 
         settings, rng = self._settings, self._rng
         if settings.cloudwatch is not None:

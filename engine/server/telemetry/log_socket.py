@@ -14,10 +14,10 @@ import structlog
 
 from engine.core.paths import DataPaths
 from engine.core.process.socket_file import run_until_disconnect, serve_socket
+from engine.observe.telemetry.actuator_logs import parse_log_request
+from engine.observe.telemetry.log_commands import Argv, LogOpener
 from engine.server.checks.access_log_taps import LogTap
 from engine.server.telemetry.shared_log import SharedLog
-from engine.telemetry.actuator_logs import parse_log_request
-from engine.telemetry.log_commands import Argv, LogOpener
 
 REQUEST_TIMEOUT_S = 5.0
 MAX_CONNECTIONS = 2_048

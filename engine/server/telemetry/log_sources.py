@@ -9,33 +9,33 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from engine.changes.read.host.definitions import manager_user
-from engine.checks.traffic.read.worker import LOG_PARSER
-from engine.checks.traffic.streams import AccessLogStream
 from engine.config.host_services import host_service
 from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import Clock
 from engine.core.io.service_files import open_service_file
-from engine.host import files
-from engine.platforms.accounts import account_of
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.registry import logs_module
-from engine.remediation.resources.bindings import Binding
-from engine.server.checks.access_log_taps import JournalTap, LogTap, StreamTap, recent_lines_command
-from engine.telemetry.actuator_logs import log_of_actuator
-from engine.telemetry.adapters.log_lines import LogFormat
-from engine.telemetry.followed_logs import FollowedLog, LineSource
-from engine.telemetry.log_commands import (
+from engine.observe.changes.read.host.definitions import manager_user
+from engine.observe.checks.traffic.read.worker import LOG_PARSER
+from engine.observe.checks.traffic.streams import AccessLogStream
+from engine.observe.host import files
+from engine.observe.platforms.accounts import account_of
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.registry import logs_module
+from engine.observe.telemetry.actuator_logs import log_of_actuator
+from engine.observe.telemetry.adapters.log_lines import LogFormat
+from engine.observe.telemetry.followed_logs import FollowedLog, LineSource
+from engine.observe.telemetry.log_commands import (
     LOG_STREAMS,
     Argv,
     CommandLog,
     LogOpener,
     fixed_command,
 )
-from engine.telemetry.log_rotation import tail_of
-from engine.telemetry.platform_logs import CONTAINER_LOGS, JOURNALS
-from engine.telemetry.relayed_files import RELAY_COMMAND, RelayedFile, file_relay
+from engine.observe.telemetry.log_rotation import tail_of
+from engine.observe.telemetry.platform_logs import CONTAINER_LOGS, JOURNALS
+from engine.observe.telemetry.relayed_files import RELAY_COMMAND, RelayedFile, file_relay
+from engine.remediation.resources.bindings import Binding
+from engine.server.checks.access_log_taps import JournalTap, LogTap, StreamTap, recent_lines_command
 
 
 class LogSources:

@@ -6,8 +6,7 @@ from collections import deque
 from collections.abc import Sequence
 
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.server.checks.access_log_taps import LogTap
-from engine.telemetry.log_commands import (
+from engine.observe.telemetry.log_commands import (
     READ_BYTES,
     RESTART_DELAYS_S,
     SEPARATE_STDERR_TOOLS,
@@ -18,7 +17,8 @@ from engine.telemetry.log_commands import (
     LogOpener,
     command_output,
 )
-from engine.telemetry.logs import LineAssembler
+from engine.observe.telemetry.logs import LineAssembler
+from engine.server.checks.access_log_taps import LogTap
 
 MAX_KEPT_LINES = 2_000
 """Lines that are kept for clients that connect slightly later than the others."""

@@ -5,8 +5,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from engine.core.process.scheduler import next_tick
-from engine.incidents.git_changes import commits_between
-from engine.summary.model import CommitRange, IncidentSummary
+from engine.outputs.summary.model import CommitRange, IncidentSummary
+from engine.reports.incidents.git_changes import commits_between
 
 POLL_INTERVAL_S = 1.0
 RETRY_AFTER_S = 60.0

@@ -2,12 +2,12 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
-from engine.checks.model import CheckReport
 from engine.config.loader import EngineSettings
 from engine.core.aws.deployment_report import MAX_CHARS, MAX_ITEMS, DeploymentReport
 from engine.core.redaction import redact_output
-from engine.notify.engine_status import NotifierReply
-from engine.notify.settings import NotifierProcessConfig
+from engine.observe.checks.model import CheckReport
+from engine.outputs.notify.engine_status import NotifierReply
+from engine.outputs.notify.settings import NotifierProcessConfig
 
 
 def deployment_report(

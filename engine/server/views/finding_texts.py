@@ -5,21 +5,21 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.checks.model import MAX_FINDINGS, CheckFinding, CheckReport, FindingSeverity
-from engine.consensus.cluster.finding_refs import finding_digest
 from engine.consensus.state_machine import IncidentStateMachine
-from engine.incidents.finding_store import FindingStore, StoredFinding, read_findings
-from engine.stream.findings import ShownFinding
-from engine.summary.failover import failover_findings
-from engine.summary.findings import (
+from engine.observe.checks.model import MAX_FINDINGS, CheckFinding, CheckReport, FindingSeverity
+from engine.observe.fleet.finding_refs import finding_digest
+from engine.observe.telemetry.check_results import MAX_NODES
+from engine.outputs.summary.failover import failover_findings
+from engine.outputs.summary.findings import (
     MAX_FINDINGS_PER_INCIDENT,
     is_new_worst,
     ledger_findings,
     reported_finding,
 )
-from engine.summary.names import labelled_finding
-from engine.summary.walks import is_better_walk
-from engine.telemetry.check_results import MAX_NODES
+from engine.outputs.summary.names import labelled_finding
+from engine.outputs.summary.walks import is_better_walk
+from engine.reports.incidents.finding_store import FindingStore, StoredFinding, read_findings
+from engine.stream.findings import ShownFinding
 
 SAVE_INTERVAL_MS = 5_000
 """Minimum time between two writes of a finding that keeps getting worse, or after a failed write."""

@@ -10,13 +10,20 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.checks.sites.catalogue import SITE_DOWN
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.clock import Clock
 from engine.core.types import SignalKind
-from engine.notify.engine_status import (
+from engine.observe.checks.sites.catalogue import SITE_DOWN
+from engine.observe.telemetry.log_example_store import (
+    FILE_NAME,
+    MAX_PER_INCIDENT,
+    LogExampleStore,
+    read_examples,
+)
+from engine.observe.telemetry.log_examples import LogExample, RecentExamples, shortened_trace
+from engine.outputs.notify.engine_status import (
     LOG_LINE,
     OLD_LOG_LINE,
     TRACE,
@@ -26,15 +33,8 @@ from engine.notify.engine_status import (
     NotificationField,
     OpenProblem,
 )
+from engine.outputs.summary.findings import ledger_findings
 from engine.stream.state import IncidentRow, ScreenState
-from engine.summary.findings import ledger_findings
-from engine.telemetry.log_example_store import (
-    FILE_NAME,
-    MAX_PER_INCIDENT,
-    LogExampleStore,
-    read_examples,
-)
-from engine.telemetry.log_examples import LogExample, RecentExamples, shortened_trace
 
 MAX_AGE_MS = 600_000
 """Maximum age of an example. An older line belongs to another incident, even with the same template."""

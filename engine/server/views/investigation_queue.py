@@ -17,11 +17,11 @@ from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.scheduler import next_tick
-from engine.incidents.opinions.store import InvestigationStore, investigation_to_show
-from engine.incidents.opinions.wording import opinion_of
 from engine.llm.investigation.record import Investigation, InvestigationStatus
 from engine.llm.settings import InvestigationConfig, read_worker_config
-from engine.platforms.tool_query import ToolQueryError, query_tool
+from engine.observe.platforms.tool_query import ToolQueryError, query_tool
+from engine.reports.incidents.opinions.store import InvestigationStore, investigation_to_show
+from engine.reports.incidents.opinions.wording import opinion_of
 from engine.server.operators.remote_reads import MAIN
 from engine.stream.state import IncidentRow, ScreenState
 

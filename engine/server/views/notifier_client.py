@@ -17,23 +17,23 @@ from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Verifier
 from engine.core.types import IncidentKey, Signed, Submission
-from engine.incidents.views.situation import closed_incident_summaries, troubles
-from engine.incidents.views.timelines import IncidentTimelines
-from engine.notify.engine_socket import NotifierConnection
-from engine.notify.engine_status import (
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.engine_socket import NotifierConnection
+from engine.outputs.notify.engine_status import (
     CurrentUserImpact,
     EngineStatusReport,
     NotifierReply,
     WatchedService,
 )
-from engine.notify.responses import NOTIFIER_AUTHOR
-from engine.notify.settings import NotifierProcessConfig, read_notify_config
+from engine.outputs.notify.responses import NOTIFIER_AUTHOR
+from engine.outputs.notify.settings import NotifierProcessConfig, read_notify_config
+from engine.outputs.summary.impact import ImpactTracker
 from engine.remediation.resources.bindings import Binding
+from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from engine.server.nodes.own_host_incidents import OwnHostIncidents
 from engine.stream.state import Health, ScreenState
 from engine.stream.system_map import status_of
-from engine.summary.impact import ImpactTracker
-from engine.telemetry.sliding_window import SlidingWindow
 
 POLL_INTERVAL_S = 0.25
 HEARTBEAT_INTERVAL_MS = 2_000

@@ -11,14 +11,15 @@ from msgspec.structs import replace
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.clock import Clock
 from engine.core.process.daemon_thread import run_in_daemon_thread
-from engine.incidents.change_history import LATEST_MS
-from engine.incidents.postmortem.listing import row_of
-from engine.incidents.postmortem.reliability import without_availability
-from engine.incidents.stored_queries import PastIncidentReader, StoredQueries
-from engine.incidents.views import Projection
-from engine.incidents.views.change_facts import change_details
-from engine.incidents.views.offered_actions import offered_actions
-from engine.incidents.views.undo_progress import undo_obstacle, undo_progress
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.change_history import LATEST_MS
+from engine.reports.incidents.postmortem.listing import row_of
+from engine.reports.incidents.postmortem.reliability import without_availability
+from engine.reports.incidents.stored_queries import PastIncidentReader, StoredQueries
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.change_facts import change_details
+from engine.reports.incidents.views.offered_actions import offered_actions
+from engine.reports.incidents.views.undo_progress import undo_obstacle, undo_progress
 from engine.server.views.screen_data import ScreenData
 from engine.stream.changes import ShownChange
 from engine.stream.queries import (
@@ -39,7 +40,6 @@ from engine.stream.queries import (
     ServiceQuery,
 )
 from engine.stream.service_status import counts_requests
-from engine.telemetry.sliding_window import SlidingWindow
 
 LEDGER_ANSWER_VALID_MS = 60_000
 """How long an answer from the ledger is reused while no incident changes."""
@@ -219,7 +219,7 @@ class EngineQueries:
 
 def _open_history(ledger: Path) -> PastIncidentReader:
     # An engine that nobody asks about the past does not need the postmortem modules in memory.
-    from engine.incidents.postmortem.history import IncidentHistory as LedgerHistory
+    from engine.reports.incidents.postmortem.history import IncidentHistory as LedgerHistory
 
     return LedgerHistory(ledger, for_people=True)
 

@@ -11,8 +11,11 @@ from engine.consensus.state_machine.cause_status import incident_cause
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.process.scheduler import next_tick
-from engine.incidents.runbooks.instance_search import InstanceRunbookSearch, runbook_directory
-from engine.incidents.views.incident import title_of
+from engine.reports.incidents.runbooks.instance_search import (
+    InstanceRunbookSearch,
+    runbook_directory,
+)
+from engine.reports.incidents.views.incident import title_of
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import IncidentRow, ScreenState
 

@@ -6,40 +6,40 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport
 from engine.config.loader import EngineSettings
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.codec import Malformed
 from engine.core.types import HypothesisEvidence, IncidentKey
-from engine.incidents.detail_recorder import DetailRecorder
-from engine.incidents.state_history import StateHistory, read_between
-from engine.incidents.views import Projection
-from engine.incidents.views.brief_writer import BriefWriter
-from engine.incidents.views.gaps import ConfiguredMonitoring, gap_rows
-from engine.incidents.views.hosts import host_rows
-from engine.incidents.views.log_tail import LogTails
-from engine.incidents.views.mutes import MuteView
-from engine.incidents.views.service_details import service_details
-from engine.incidents.views.summaries import (
+from engine.observe.checks.model import CheckReport
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.engine_status import ActiveWarning
+from engine.outputs.summary.builder import SummaryContext, build_summary, suspects_of
+from engine.outputs.summary.exits import with_observed_exits
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.model import IncidentSummary
+from engine.outputs.summary.names import labelled_finding
+from engine.reports.incidents.detail_recorder import DetailRecorder
+from engine.reports.incidents.state_history import StateHistory, read_between
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.brief_writer import BriefWriter
+from engine.reports.incidents.views.gaps import ConfiguredMonitoring, gap_rows
+from engine.reports.incidents.views.hosts import host_rows
+from engine.reports.incidents.views.log_tail import LogTails
+from engine.reports.incidents.views.mutes import MuteView
+from engine.reports.incidents.views.service_details import service_details
+from engine.reports.incidents.views.summaries import (
     cause_from_log_line,
     closed_incident_summary,
     open_incident_summary,
 )
-from engine.incidents.views.system_map import MapView
-from engine.incidents.views.trends import SPAN_MS, TrendRecorder
-from engine.notify.engine_status import ActiveWarning
+from engine.reports.incidents.views.system_map import MapView
+from engine.reports.incidents.views.trends import SPAN_MS, TrendRecorder
 from engine.server.telemetry.log_sources import logged_services
 from engine.stream.changes import ShownChange
 from engine.stream.findings import ShownFinding
 from engine.stream.queries import ServiceDetails
 from engine.stream.state import GapRow, HostRow, IncidentRow, ScreenState
-from engine.summary.builder import SummaryContext, build_summary, suspects_of
-from engine.summary.exits import with_observed_exits
-from engine.summary.impact import ImpactTracker
-from engine.summary.model import IncidentSummary
-from engine.summary.names import labelled_finding
-from engine.telemetry.sliding_window import SlidingWindow
 
 REFRESH_MS = 5_000
 """Interval for rebuilding the rows of hosts and gaps. The checks measure no more often."""

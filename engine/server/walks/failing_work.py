@@ -3,10 +3,10 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from engine.walk.errors import MAX_LINE_CHARS
-from engine.walk.model import LOG_SLACK_S, LogLine
-from engine.work.log_lines import is_error, is_success, is_trace
-from engine.work.rhythm import kind_of
+from engine.observe.walk.errors import MAX_LINE_CHARS
+from engine.observe.walk.model import LOG_SLACK_S, LogLine
+from engine.observe.work.log_lines import is_error, is_success, is_trace
+from engine.observe.work.rhythm import kind_of
 
 MIN_FAILURES, MIN_AFTER_SUCCESS = 3, 5
 """The failures in a row that are needed. A few after a success may be chance."""

@@ -8,31 +8,31 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
-from engine.checks.collector import Collector
-from engine.checks.model import CheckReport
-from engine.checks.sites.collectors import ProbedSite, SiteCollector
-from engine.checks.sites.history import ProbeResult
-from engine.checks.sites.read.probes import TIMEOUT_S
-from engine.checks.sites.settings import SiteConfig
-from engine.checks.sites.targets import page_targets
-from engine.checks.synthetic.key_pairs import KEY_MISMATCH
-from engine.checks.traffic.request_samples import LoggedRequest
-from engine.checks.traffic.routes import without_site
 from engine.config.services import internal_name
 from engine.core.codec import Malformed
 from engine.core.lifecycle import CLEAN_EXIT
-from engine.host import clock
+from engine.observe.checks.collector import Collector
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.sites.collectors import ProbedSite, SiteCollector
+from engine.observe.checks.sites.history import ProbeResult
+from engine.observe.checks.sites.read.probes import TIMEOUT_S
+from engine.observe.checks.sites.settings import SiteConfig
+from engine.observe.checks.sites.targets import page_targets
+from engine.observe.checks.synthetic.key_pairs import KEY_MISMATCH
+from engine.observe.checks.traffic.request_samples import LoggedRequest
+from engine.observe.checks.traffic.routes import without_site
+from engine.observe.host import clock
+from engine.observe.topology.health import Availability, SiteHealth, WorkKind
+from engine.observe.topology.model import Site, SystemMap
+from engine.observe.topology.proxy.programs import program_named
+from engine.observe.walk.container_causes import mount_text
+from engine.observe.walk.dropped_sites import dropped_sites
+from engine.observe.walk.inquiry import Symptom
+from engine.observe.walk.model import Cause, FailedVisits, Step, StepResult, Walk, WalkedService
+from engine.observe.walk.read.remote import FleetSystem
+from engine.observe.walk.visits import failed_visits
+from engine.observe.walk.walker import walk_service, walk_site, walk_visits
 from engine.server.walks.failing_work import failing_span_s
-from engine.topology.health import Availability, SiteHealth, WorkKind
-from engine.topology.model import Site, SystemMap
-from engine.topology.proxy.programs import program_named
-from engine.walk.container_causes import mount_text
-from engine.walk.dropped_sites import dropped_sites
-from engine.walk.inquiry import Symptom
-from engine.walk.model import Cause, FailedVisits, Step, StepResult, Walk, WalkedService
-from engine.walk.read.remote import FleetSystem
-from engine.walk.visits import failed_visits
-from engine.walk.walker import walk_service, walk_site, walk_visits
 
 TIME_LIMIT_S = 30.0
 """No further walk starts after this time."""

@@ -13,23 +13,23 @@ from enum import Enum, auto
 from functools import partial
 from typing import NamedTuple
 
-from engine.checks.collector import CheckContext, Collector, CollectorResult
-from engine.checks.host.read.dns import resolve_inside
-from engine.checks.host.starts import START, StartOutcome, StartProblem, start_finding
-from engine.checks.mapping.collectors import MapCollector
-from engine.checks.mapping.read.services import SocketSample
 from engine.core.net.host_names import is_address
-from engine.host import files
+from engine.observe.checks.collector import CheckContext, Collector, CollectorResult
+from engine.observe.checks.host.read.dns import resolve_inside
+from engine.observe.checks.host.starts import START, StartOutcome, StartProblem, start_finding
+from engine.observe.checks.mapping.collectors import MapCollector
+from engine.observe.checks.mapping.read.services import SocketSample
+from engine.observe.host import files
+from engine.observe.topology.builder import MapMemory
+from engine.observe.topology.mentions import STORE_PORTS
+from engine.observe.topology.model import Provenance
+from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.addresses import is_local, is_same, shown
+from engine.observe.walk.model import WalkedService
+from engine.observe.walk.read.platforms import Platforms
+from engine.observe.walk.read.system import LocalSystem
 from engine.server.walks.walk_collector import MachineState
 from engine.server.walks.walked_services import walk_inputs
-from engine.topology.builder import MapMemory
-from engine.topology.mentions import STORE_PORTS
-from engine.topology.model import Provenance
-from engine.topology.proxy.model import Address
-from engine.walk.addresses import is_local, is_same, shown
-from engine.walk.model import WalkedService
-from engine.walk.read.platforms import Platforms
-from engine.walk.read.system import LocalSystem
 
 RETEST_MS, RETEST_CONFIGURATION_MS = 8_000, 30_000
 ANSWER_S = 5.0

@@ -9,25 +9,30 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.checks.collector import (
+from engine.observe.checks.collector import (
     CheckContext,
     CheckUnavailableError,
     Collector,
     CollectorResult,
     RequestChain,
 )
-from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
-from engine.checks.sites.settings import SiteConfig
+from engine.observe.checks.model import CheckFinding, CheckReport, FindingSeverity
+from engine.observe.checks.sites.settings import SiteConfig
+from engine.observe.topology.health import Availability
+from engine.observe.topology.model import SystemMap
+from engine.observe.walk.findings import (
+    REPRODUCED_CHECKS,
+    reproduced_findings,
+    request_chain,
+    united,
+)
+from engine.observe.walk.inquiry import Symptom
+from engine.observe.walk.model import Walk, WalkedService
+from engine.observe.walk.read.remote import FleetSystem
+from engine.observe.walk.schedule import WalkSchedule
+from engine.observe.walk.walker import walk_service
 from engine.server.walks.machine_walks import HANG_TIMEOUT_S, run_walks
 from engine.server.walks.walked_services import walk_inputs
-from engine.topology.health import Availability
-from engine.topology.model import SystemMap
-from engine.walk.findings import REPRODUCED_CHECKS, reproduced_findings, request_chain, united
-from engine.walk.inquiry import Symptom
-from engine.walk.model import Walk, WalkedService
-from engine.walk.read.remote import FleetSystem
-from engine.walk.schedule import WalkSchedule
-from engine.walk.walker import walk_service
 
 TIME_LIMIT_S = 10.0
 MAX_BACKENDS = 3

@@ -6,25 +6,25 @@ from collections.abc import Iterable, Mapping
 import msgspec
 from msgspec.structs import replace
 
-from engine.checks.collector import Collector, ServiceTarget
-from engine.checks.mapping.collectors import MapCollector
-from engine.checks.mapping.read.settings import read_argument_mentions, read_mentions
-from engine.checks.model import CheckReport, CheckRole, FindingSeverity
-from engine.checks.registry import CHECKS
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.request_samples import LoggedRequest
 from engine.config.loader import EngineSettings
-from engine.consensus.cluster.fleet_manifest import Manifest, ReportedFleetStatus
 from engine.core.lifecycle import ON_DEMAND, ProcessLifecycleState
 from engine.core.types import ServiceName
-from engine.host import clock
-from engine.topology.builder import MapMemory
-from engine.topology.model import Route, Site
-from engine.topology.proxy.containers import read_containers
-from engine.walk.addresses import is_local, is_same
-from engine.walk.container_services import with_container_calls, with_records
-from engine.walk.model import Cause, WalkedService
-from engine.walk.read.platforms import WALK_PLATFORMS
+from engine.observe.checks.collector import Collector, ServiceTarget
+from engine.observe.checks.mapping.collectors import MapCollector
+from engine.observe.checks.mapping.read.settings import read_argument_mentions, read_mentions
+from engine.observe.checks.model import CheckReport, CheckRole, FindingSeverity
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.request_samples import LoggedRequest
+from engine.observe.fleet.manifest import Manifest, ReportedFleetStatus
+from engine.observe.host import clock
+from engine.observe.topology.builder import MapMemory
+from engine.observe.topology.model import Route, Site
+from engine.observe.topology.proxy.containers import read_containers
+from engine.observe.walk.addresses import is_local, is_same
+from engine.observe.walk.container_services import with_container_calls, with_records
+from engine.observe.walk.model import Cause, WalkedService
+from engine.observe.walk.read.platforms import WALK_PLATFORMS
 
 
 def described(

@@ -16,7 +16,7 @@ from engine.integrations.aws.cost import CLOUDWATCH_USD, MONTH_S, monthly_usd
 from engine.integrations.aws.find import discover
 from engine.integrations.aws.model import STORES
 from engine.integrations.aws.survey import Survey
-from engine.notify.settings import NotifierProcessConfig
+from engine.outputs.notify.settings import NotifierProcessConfig
 from infra.account_facts import AccountFacts, PlanNote
 from infra.deploy.cloud import AwsAccountClient
 from infra.deploy.connected.databases import database_rules

@@ -4,21 +4,24 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from engine.config.loader import EngineSettings
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Rules
 from engine.core.aws.bindings import EcsService, SsmDocument
 from engine.core.aws.clients import AWS_ERRORS, error_code
 from engine.core.codec import Malformed
 from engine.core.types import Policy, RiskLevel
-from engine.integrations.aws.dependent_rights import handwritten_statements, template_statements
+from engine.integrations.aws.dependent_permissions import (
+    handwritten_statements,
+    template_statements,
+)
 from engine.integrations.aws.model import Kind, Resource
 from engine.integrations.aws.operations import Json
-from engine.integrations.aws.rights import (
+from engine.integrations.aws.permissions import (
     fix_policies,
     packed_policies,
     pass_role_statements,
     policy_chars,
 )
+from engine.observe.fleet.manifest import Manifest
 from engine.remediation.resources.bindings import in_cloud, on_aws
 from infra.account_facts import Grants, Statement
 from infra.deploy.cloud import AwsAccountClient

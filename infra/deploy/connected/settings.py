@@ -14,8 +14,8 @@ from engine.consensus.cluster.policy import Rules
 from engine.core.codec import Malformed
 from engine.core.io.files import atomic_directory
 from engine.core.io.toml_files import read_toml, replace_toml, toml_text
-from engine.incidents.runbooks.directory import list_runbook_files
 from engine.remediation.resources.bindings import in_cloud, on_this_machine
+from engine.reports.incidents.runbooks.directory import list_runbook_files
 from infra.environments import SETTINGS_NAME, Environment
 from infra.names import ResourceNames
 from infra.secret_access import secret_problems

@@ -20,8 +20,8 @@ from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.codec import Malformed, decode
 from engine.core.paths import DataPaths
 from engine.core.types import IncidentOpened, Signed, Submission
-from engine.telemetry.adapters.cloudwatch import alarm_in
-from engine.telemetry.buffer import buffer_time_range
+from engine.observe.telemetry.adapters.cloudwatch import alarm_in
+from engine.observe.telemetry.buffer import buffer_time_range
 from infra.deploy.source import REPOSITORY
 from infra.localaws import LocalAws, RunningEmulator
 from lab.aws_emulator.task_processes import task_pids

@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.telemetry.history import History
-from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording
 from lab.evaluation import ground_truth, replay, single_series, warning_measures
 from lab.evaluation.ablation.trials import CaseScorer as Right
 from lab.evaluation.ground_truth import EvaluationMeasure, LabeledRecording, ReportedResult

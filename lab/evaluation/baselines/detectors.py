@@ -5,10 +5,10 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from engine.analysis.detection.incidents import IncidentGrouper
-from engine.telemetry.history import History
-from engine.telemetry.recording import RecordedItem, TelemetryRecording
-from engine.telemetry.records import MetricPoint
+from engine.agents.analysis.detection.incidents import IncidentGrouper
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.observe.telemetry.records import MetricPoint
 from lab.evaluation.baselines.events import spans_and_logs
 from lab.evaluation.method_types import DiagnosisQuery, ReplayAlarm, ReplayForecast
 

@@ -7,8 +7,8 @@ from math import sqrt
 import numpy as np
 from msgspec.structs import replace
 
-from engine.analysis.diagnosis.diffs import words_of
-from engine.telemetry.history import History
+from engine.agents.analysis.diagnosis.diffs import words_of
+from engine.observe.telemetry.history import History
 from lab.evaluation.baselines.metrics import analysis_window, robust_floor
 from lab.evaluation.method_types import DiagnosisAnswer, DiagnosisQuery, RankedService
 

@@ -12,10 +12,10 @@ from collections.abc import Callable
 import numpy as np
 from numpy.typing import NDArray
 
-from engine.analysis.diagnosis.deviation import AnalysisWindow, SplitSeries, split_series
-from engine.analysis.diagnosis.families import MetricCategory, family
-from engine.analysis.diagnosis.topology import dependencies, topology
-from engine.telemetry.history import History
+from engine.agents.analysis.diagnosis.deviation import AnalysisWindow, SplitSeries, split_series
+from engine.agents.analysis.diagnosis.families import MetricCategory, family
+from engine.agents.analysis.diagnosis.topology import dependencies, topology
+from engine.observe.telemetry.history import History
 from lab.evaluation.method_types import DiagnosisAnswer, DiagnosisQuery, RankedService
 
 Floats = NDArray[np.float64]

@@ -4,9 +4,13 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.checks.model import (
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.cause_status import IncidentCause, incident_cause
+from engine.core.lifecycle import LifecycleTracking, track_lifecycle
+from engine.core.types import FaultKind, InstanceId, Operation, PlanProposed, Repair, ServiceName
+from engine.observe.checks.model import (
     Check,
     CheckedObject,
     CheckFinding,
@@ -16,8 +20,8 @@ from engine.checks.model import (
     FindingSeverity,
     RequestTotals,
 )
-from engine.checks.traffic_readings import FailedRequests, ServiceSockets
-from engine.consensus.cluster.fleet_manifest import (
+from engine.observe.checks.traffic_readings import FailedRequests, ServiceSockets
+from engine.observe.fleet.manifest import (
     CallSpec,
     FleetStatus,
     Manifest,
@@ -25,23 +29,19 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
-from engine.consensus.state_machine.cause_status import IncidentCause, incident_cause
-from engine.core.lifecycle import LifecycleTracking, track_lifecycle
-from engine.core.types import FaultKind, InstanceId, Operation, PlanProposed, Repair, ServiceName
-from engine.platforms.observed_state import ObservedState
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.check_results import CheckResults
-from engine.telemetry.probe_failures import TIMEOUT
-from engine.telemetry.samples import (
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.check_results import CheckResults
+from engine.observe.telemetry.probe_failures import TIMEOUT
+from engine.observe.telemetry.samples import (
     USERS,
     ChecksObservation,
     LinkObservation,
     Observation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.topology.health import WorkHealth
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.observe.topology.health import WorkHealth
 from tests.cluster_harness import (
     AGENTS,
     MANIFEST,

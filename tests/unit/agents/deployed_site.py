@@ -5,22 +5,6 @@ from random import Random
 
 from msgspec.structs import replace
 
-from engine.changes.model import (
-    Change,
-    ChangeReport,
-    EarlierSecrets,
-    Resource,
-    ServiceState,
-    StateRisks,
-)
-from engine.changes.verdicts.meter import DeploymentMeter
-from engine.changes.verdicts.traffic import Statistics
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.model import CheckedObject
-from engine.checks.registry import CHECKS as REAL_CHECKS
-from engine.checks.traffic.findings import ALL_ROUTES
-from engine.checks.traffic.statistics import TrafficHistory
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.service_changes import find_change
 from engine.consensus.state_machine.state import AgreedChange
@@ -34,7 +18,23 @@ from engine.core.types import (
     RevertChange,
     ServiceName,
 )
-from engine.telemetry.samples import ChangesObservation, LogObservation, Observation
+from engine.observe.changes.model import (
+    Change,
+    ChangeReport,
+    EarlierSecrets,
+    Resource,
+    ServiceState,
+    StateRisks,
+)
+from engine.observe.changes.verdicts.meter import DeploymentMeter
+from engine.observe.changes.verdicts.traffic import Statistics
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.registry import CHECKS as REAL_CHECKS
+from engine.observe.checks.traffic.findings import ALL_ROUTES
+from engine.observe.checks.traffic.statistics import TrafficHistory
+from engine.observe.fleet.manifest import FleetStatus, Manifest
+from engine.observe.telemetry.samples import ChangesObservation, LogObservation, Observation
 from tests.unit.agents.checked_site import CHECKS, FLEET, PROXY, WEB, Site
 
 ROUTES = ("GET /", "GET /news", "GET /news/:id", "GET /search", "POST /cart", "GET /about")

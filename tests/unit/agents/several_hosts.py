@@ -5,10 +5,7 @@ from pathlib import Path
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport, RequestTotals
-from engine.checks.traffic_readings import ProxyServer
 from engine.consensus.cluster import action_catalogue
-from engine.consensus.cluster.fleet_manifest import CallSpec, FleetStatus, ServiceSpec
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import encode
 from engine.core.types import (
@@ -20,12 +17,15 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
+from engine.observe.checks.model import CheckReport, RequestTotals
+from engine.observe.checks.traffic_readings import ProxyServer
+from engine.observe.fleet.manifest import CallSpec, FleetStatus, ServiceSpec
+from engine.observe.telemetry.samples import ChecksObservation, Observation
+from engine.observe.topology.model import Host, Listener, Service, SystemMap
+from engine.observe.topology.proxy.model import Address
 from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.remediation.actuator.journal import ActionJournal
-from engine.telemetry.samples import ChecksObservation, Observation
-from engine.topology.model import Host, Listener, Service, SystemMap
-from engine.topology.proxy.model import Address
 from tests.cluster_harness import ACTUATOR, VERIFIER
 from tests.unit.agents.checked_site import FLEET, PROXY, WEB, Site
 from tests.unit.remediation.actuator.fake_orchestrator import (

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.agents.records.accusations import Accusations
+from engine.agents.planning.records.accusations import Accusations
 from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.messages import Commit

@@ -16,9 +16,9 @@ from engine.core.types import (
     MaintenanceStarted,
     RestartService,
 )
-from engine.incidents.explanation import DiagnosisStep, Explainer, PlanStep
-from engine.incidents.explanation_text import explanation_lines
-from engine.incidents.views.blockers import blocking_reason
+from engine.reports.incidents.explanation import DiagnosisStep, Explainer, PlanStep
+from engine.reports.incidents.explanation_text import explanation_lines
+from engine.reports.incidents.views.blockers import blocking_reason
 from tests.cluster_harness import OPERATOR, VERIFIER
 from tests.unit.agents.checked_site import CONNECTIONS, DB, FLEET, LOCK, OVERLOAD, REDIS, WEB, Site
 

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.model import CheckReport, RequestTotals
 from engine.consensus.clients import submission_in
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.snapshot import digest_of_state
@@ -16,8 +15,9 @@ from engine.core.clock import SystemClock
 from engine.core.codec import decode
 from engine.core.paths import DataPaths
 from engine.core.types import AgentId, StateDigestReported, Vitals
+from engine.observe.checks.model import CheckReport, RequestTotals
+from engine.observe.telemetry.samples import ChecksObservation
 from engine.server.agent.agent_process import Agent
-from engine.telemetry.samples import ChecksObservation
 from tests.cluster_harness import AGENTS, COMMUNICATION, MANIFEST, ClusterHarness, signer_of
 from tests.memory_bus import MemoryBus
 from tests.unit.consensus.ledger.chronicle import Chronicle

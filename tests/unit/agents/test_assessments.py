@@ -5,12 +5,12 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
-from engine.agents.detect import detection
-from engine.agents.fixes import repair_planning
-from engine.agents.judgement import PlanJudgement
-from engine.agents.vote import communication, diagnosis_role, prediction
+from engine.agents.diagnosis import service_ranking as diagnosis
+from engine.agents.planning.detect import detection
+from engine.agents.planning.fixes import repair_planning
+from engine.agents.planning.judgement import PlanJudgement
+from engine.agents.planning.vote import communication, diagnosis_role, prediction
 from engine.consensus.cluster import action_catalogue
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
@@ -24,8 +24,8 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis import service_ranking as diagnosis
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 Assess = Callable[[SlidingWindow, Manifest, RemediationPlan, int], PlanJudgement]

@@ -5,10 +5,9 @@ Each is submitted once, and none in format 1.
 
 from msgspec.structs import replace
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.records.background_operations import KNOWN_AFTER_MS, due
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.records.background_operations import KNOWN_AFTER_MS, due
+from engine.agents.planning.stopwatch import Now
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import ChangeInitiator as Who
 from engine.core.types import (
@@ -21,9 +20,10 @@ from engine.core.types import (
     ServiceDiscovered,
     ServiceName,
 )
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import DETECTION, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 

@@ -3,20 +3,20 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.verdicts.ids import Reason
-from engine.checks.datastores.queues import STUCK_CONSUMER, UNCONSUMED
-from engine.checks.host.disks import FULL as DISK_FULL
-from engine.checks.model import CheckedObject
-from engine.checks.registry import CHECKS
-from engine.checks.work import WORKER_BLOCKED, WORKER_DISCONNECTED, WORKER_STALLED
+from engine.agents.diagnosis.scope import causes_of
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.core.lifecycle import UNEXPECTED_EXIT
 from engine.core.types import ChangeVerdict
-from engine.diagnosis.scope import causes_of
 from engine.integrations.redis.checks import MEMORY
-from engine.topology.health import Availability, WorkHealth, WorkKind
+from engine.observe.changes.verdicts.ids import Reason
+from engine.observe.checks.datastores.queues import STUCK_CONSUMER, UNCONSUMED
+from engine.observe.checks.host.disks import FULL as DISK_FULL
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.work import WORKER_BLOCKED, WORKER_DISCONNECTED, WORKER_STALLED
+from engine.observe.topology.health import Availability, WorkHealth, WorkKind
 from tests.unit.agents.checked_site import FLEET, PROXY, REDIS, WEB, WIKI, WORKER
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page, state_of
 

@@ -1,11 +1,11 @@
 """A queue that only grows is escalated. A queue that drains is no incident, however long it gets."""
 
+from engine.agents.symptoms.backlogs import growing_queue
 from engine.consensus.state_machine import IncidentStatus
-from engine.incidents.views.alarms import escalation_alarms
-from engine.symptoms.backlogs import growing_queue
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.records import MetricPoint
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.records import MetricPoint
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.alarms import escalation_alarms
 from tests.cluster_harness import DETECTION, MANIFEST
 from tests.unit.agents.test_exception_surges import CATALOG, LoggedFleet
 

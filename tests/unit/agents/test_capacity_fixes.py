@@ -3,16 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes.exhaustion import ExhaustionRemedy
-from engine.agents.fixes.floods import FloodRemedy
-from engine.checks.datastores.locks import BLOCKED
-from engine.checks.datastores.sessions import SLOW_QUERIES
-from engine.checks.fix_readings import ClientBlock
-from engine.checks.model import CheckedObject, FindingSeverity
-from engine.checks.registry import CHECKS
-from engine.checks.traffic.findings import ROUTE_ERRORS
-from engine.checks.traffic.saturation import SATURATION
-from engine.checks.traffic_readings import PeerWait, ServiceSockets
+from engine.agents.planning.fixes.exhaustion import ExhaustionRemedy
+from engine.agents.planning.fixes.floods import FloodRemedy
+from engine.agents.symptoms.suppression import restart_block_reason
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.approval_reasons import ALWAYS_ASKS, STILL_SERVING
 from engine.consensus.cluster.generic_actions import block_action, is_exhausted_restart
@@ -20,8 +13,15 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import encode
 from engine.core.lifecycle import START_OUTAGE_MS
 from engine.core.types import AssessmentVerdict, PlanProposed, RestartService
-from engine.incidents.views.plan_warnings import specific_warnings
-from engine.symptoms.suppression import restart_block_reason
+from engine.observe.checks.datastores.locks import BLOCKED
+from engine.observe.checks.datastores.sessions import SLOW_QUERIES
+from engine.observe.checks.fix_readings import ClientBlock
+from engine.observe.checks.model import CheckedObject, FindingSeverity
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.traffic.findings import ROUTE_ERRORS
+from engine.observe.checks.traffic.saturation import SATURATION
+from engine.observe.checks.traffic_readings import PeerWait, ServiceSockets
+from engine.reports.incidents.views.plan_warnings import specific_warnings
 from tests.unit.agents.checked_site import DB, PROXY, WEB, Site
 from tests.unit.agents.test_host_fixes import until_planned, view_of
 from tests.unit.agents.test_incident_endings import log

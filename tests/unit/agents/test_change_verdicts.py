@@ -3,14 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.model import Change, EarlierSecrets, UndoStep, route_digest
-from engine.changes.undo_risks import ALARM_ONLY, IN_PLACE
-from engine.changes.verdicts.blame import blamed_changes
-from engine.changes.verdicts.ids import Metric, Reason
-from engine.checks.host.leaks import LEAK
-from engine.checks.model import CheckedObject, FindingSeverity
-from engine.checks.sites.catalogue import SITE_DOWN
-from engine.checks.traffic_readings import ServiceSockets
+from engine.agents.diagnosis.collection import collect_evidence
+from engine.agents.diagnosis.direct_causes import Outage
+from engine.agents.diagnosis.mechanisms import processes
+from engine.agents.diagnosis.model import Strength
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStatus
@@ -31,14 +27,18 @@ from engine.core.types import (
     RevertRequested,
     RollBack,
 )
-from engine.diagnosis.collection import collect_evidence
-from engine.diagnosis.direct_causes import Outage
-from engine.diagnosis.mechanisms import processes
-from engine.diagnosis.model import Strength
-from engine.incidents.postmortem.action_items import derive_action_items
-from engine.incidents.views.plan_warnings import specific_warnings
-from engine.telemetry.probe_failures import REFUSED, status_reason
-from engine.telemetry.samples import HealthCheckResult, HealthObservation
+from engine.observe.changes.model import Change, EarlierSecrets, UndoStep, route_digest
+from engine.observe.changes.undo_risks import ALARM_ONLY, IN_PLACE
+from engine.observe.changes.verdicts.blame import blamed_changes
+from engine.observe.changes.verdicts.ids import Metric, Reason
+from engine.observe.checks.host.leaks import LEAK
+from engine.observe.checks.model import CheckedObject, FindingSeverity
+from engine.observe.checks.sites.catalogue import SITE_DOWN
+from engine.observe.checks.traffic_readings import ServiceSockets
+from engine.observe.telemetry.probe_failures import REFUSED, status_reason
+from engine.observe.telemetry.samples import HealthCheckResult, HealthObservation
+from engine.reports.incidents.postmortem.action_items import derive_action_items
+from engine.reports.incidents.views.plan_warnings import specific_warnings
 from tests.cluster_harness import DIAGNOSIS, OPERATOR, RESOLUTION
 from tests.unit.agents.checked_site import DB, DNS, ERRORS, FLEET, LOCK, PROXY, REDIS, WEB, WORKER
 from tests.unit.agents.deployed_site import (

@@ -1,6 +1,5 @@
 """A database exits with code 0 after SIGTERM. Five agents restart it and no other service."""
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
     AssessmentVerdict,
@@ -10,8 +9,9 @@ from engine.core.types import (
     PlanProposed,
     ServiceName,
 )
-from engine.summary.actions import changes_before
-from engine.telemetry.samples import USERS, LinkObservation, StatusObservation
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.samples import USERS, LinkObservation, StatusObservation
+from engine.outputs.summary.actions import changes_before
 from tests.cluster_harness import MANIFEST
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 

@@ -3,16 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import CheckedObject, FindingSeverity
-from engine.checks.sites.catalogue import SITE_DOWN, WRONG_ADDRESS
-from engine.checks.traffic_readings import ServiceSockets
-from engine.consensus.cluster.fleet_manifest import CallSpec
 from engine.core.lifecycle import ContainerHealth
 from engine.core.types import ChangeKind, ChangeVerdict, RevertChange
 from engine.integrations.docker.state import Config, HealthCheckTiming, state_from_docker
-from engine.telemetry.probe_failures import status_reason
-from engine.topology import model
-from engine.topology.proxy.model import RouteKind
+from engine.observe.checks.model import CheckedObject, FindingSeverity
+from engine.observe.checks.sites.catalogue import SITE_DOWN, WRONG_ADDRESS
+from engine.observe.checks.traffic_readings import ServiceSockets
+from engine.observe.fleet.manifest import CallSpec
+from engine.observe.telemetry.probe_failures import status_reason
+from engine.observe.topology import model
+from engine.observe.topology.proxy.model import RouteKind
 from tests.unit.agents.checked_site import DB, FLEET, OVERLOAD, PROXY, REDIS, WEB, WIKI, WORKER
 from tests.unit.agents.deployed_site import DeployedSite
 from tests.unit.remediation.orchestrators.test_docker_replicas import running

@@ -2,8 +2,9 @@
 
 import pytest
 
-from engine.agents.detect import detection
-from engine.agents.fixes import repair_planning
+from engine.agents.diagnosis import service_ranking as diagnosis
+from engine.agents.planning.detect import detection
+from engine.agents.planning.fixes import repair_planning
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
     AssessmentVerdict,
@@ -13,8 +14,7 @@ from engine.core.types import (
     RestartService,
     ServiceName,
 )
-from engine.diagnosis import service_ranking as diagnosis
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 CATALOG, PAYMENTS = ServiceName("catalog"), ServiceName("payments")

@@ -3,16 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes import planning, repair_planning
-from engine.agents.fixes.remedy import IncidentView
-from engine.agents.vote.assessment import rests_on_relayed
-from engine.checks.datastores.connections import ConnectionUsage
-from engine.checks.datastores.database import DatabaseHistory, DatabaseReading
-from engine.checks.datastores.fix_targets import SignalRight
-from engine.checks.datastores.sessions import LockKind, Session
-from engine.checks.datastores.settings import StoreType
-from engine.checks.datastores.store import Store
-from engine.checks.registry import CHECKS
+from engine.agents.planning.fixes import planning, repair_planning
+from engine.agents.planning.fixes.remedy import IncidentView
+from engine.agents.planning.vote.assessment import rests_on_relayed
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import (
@@ -25,9 +18,16 @@ from engine.core.types import (
     RestartService,
     StopQuery,
 )
-from engine.incidents.views.plan_warnings import specific_warnings
 from engine.integrations.redis.findings import RedisHistory, RedisInfo, RedisReading
-from engine.summary.guarded_phrases import irreversibility_warning
+from engine.observe.checks.datastores.connections import ConnectionUsage
+from engine.observe.checks.datastores.database import DatabaseHistory, DatabaseReading
+from engine.observe.checks.datastores.fix_targets import SignalRight
+from engine.observe.checks.datastores.sessions import LockKind, Session
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.registry import CHECKS
+from engine.outputs.summary.guarded_phrases import irreversibility_warning
+from engine.reports.incidents.views.plan_warnings import specific_warnings
 from tests.cluster_harness import VERIFIER
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, Site
 

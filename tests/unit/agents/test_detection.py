@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.agents.detect.detection import (
+from engine.agents.planning.detect.detection import (
     WARM_UP_MS,
     anomalies,
     has_recovered,
@@ -10,8 +10,8 @@ from engine.agents.detect.detection import (
     incident_subject,
 )
 from engine.core.types import Anomaly, ServiceName, SignalId, SignalKind
-from engine.telemetry.samples import AlertObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.samples import AlertObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 

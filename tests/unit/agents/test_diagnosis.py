@@ -2,12 +2,15 @@
 
 import pytest
 
-from engine.analysis.diagnosis.calls import CallSymptoms, symptoms_by_service
-from engine.analysis.diagnosis.evidence import EvidenceKind
-from engine.analysis.diagnosis.facts import ServiceFacts
-from engine.analysis.diagnosis.fault_kinds import fault_probabilities
-from engine.analysis.diagnosis.internal_state import ServiceInternals
-from engine.consensus.cluster.fleet_manifest import (
+from engine.agents.analysis.diagnosis.calls import CallSymptoms, symptoms_by_service
+from engine.agents.analysis.diagnosis.evidence import EvidenceKind
+from engine.agents.analysis.diagnosis.facts import ServiceFacts
+from engine.agents.analysis.diagnosis.fault_kinds import fault_probabilities
+from engine.agents.analysis.diagnosis.internal_state import ServiceInternals
+from engine.agents.diagnosis.service_facts import facts_of
+from engine.agents.diagnosis.service_ranking import rank
+from engine.core.types import FaultKind, ServiceName, SignalKind
+from engine.observe.fleet.manifest import (
     EXTERNAL_CALLER,
     CallSpec,
     FleetStatus,
@@ -16,12 +19,9 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.core.types import FaultKind, ServiceName, SignalKind
-from engine.diagnosis.service_facts import facts_of
-from engine.diagnosis.service_ranking import rank
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import LinkObservation, StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import LinkObservation, StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, START_MS, ServiceImpairment, SimulatedShop
 
 SERVICES = [spec.name for spec in SHOP.service]

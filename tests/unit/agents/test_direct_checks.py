@@ -2,7 +2,6 @@
 
 import pytest
 
-from engine.checks.model import FindingSeverity
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.consensus.state_machine.check_findings import active_findings
@@ -17,9 +16,10 @@ from engine.core.types import (
     RestartService,
     RollBack,
 )
-from engine.telemetry.check_results import UNVERIFIED_MS
-from engine.telemetry.probe_failures import status_reason
-from engine.telemetry.samples import LogObservation
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.telemetry.check_results import UNVERIFIED_MS
+from engine.observe.telemetry.probe_failures import status_reason
+from engine.observe.telemetry.samples import LogObservation
 from tests.cluster_harness import AGENTS, OPERATOR
 from tests.unit.agents.checked_site import (
     CONNECTIONS,
@@ -335,7 +335,9 @@ def test_failures_during_a_restart_open_no_incident_although_the_finding_outlast
 @pytest.mark.parametrize(("clients", "is_fixed"), [(1, False), (9, True)])
 def test_one_client_cannot_cause_an_unattended_action(clients, is_fixed, monkeypatch):
     # A possible migration would make every rollback ask for approval.
-    monkeypatch.setattr("engine.agents.fixes.changes._has_uncompared_schema", lambda *_: False)
+    monkeypatch.setattr(
+        "engine.agents.planning.fixes.changes._has_uncompared_schema", lambda *_: False
+    )
     site = Site()
     site.restart(WEB, release="2")
     site.run(10)

@@ -3,21 +3,18 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
+from engine.agents.symptoms.new_errors import new_errors
+from engine.agents.symptoms.suppression import restart_block_reason
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.lifecycle import LifecycleTracking, track_lifecycle
 from engine.core.types import FaultKind, Hypothesis, InstanceId, PlanProposed, ServiceName
-from engine.incidents.views import Projection
-from engine.incidents.views.check_facts import with_failed_check
-from engine.platforms.observed_state import ObservedState
-from engine.summary.builder import SURE_PERMILLE
-from engine.symptoms.new_errors import new_errors
-from engine.symptoms.suppression import restart_block_reason
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.probe_failures import REFUSED, status_reason
-from engine.telemetry.samples import (
+from engine.observe.fleet.manifest import FleetStatus, ReleaseChange, ServiceStatus
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.probe_failures import REFUSED, status_reason
+from engine.observe.telemetry.samples import (
     USERS,
     HealthCheckResult,
     HealthObservation,
@@ -26,7 +23,10 @@ from engine.telemetry.samples import (
     Observation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.summary.builder import SURE_PERMILLE
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.check_facts import with_failed_check
 from tests.cluster_harness import (
     AGENTS,
     MANIFEST,

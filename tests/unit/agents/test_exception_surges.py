@@ -2,15 +2,20 @@
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.agents.symptoms.exception_surges import last_new_exception, own_error_spike
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import AgentId, InstanceId, ServiceName
-from engine.incidents.views.alarms import escalation_alarms
-from engine.symptoms.exception_surges import last_new_exception, own_error_spike
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.logs import TemplateCounter
-from engine.telemetry.samples import USERS, LinkObservation, LogObservation, StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.logs import TemplateCounter
+from engine.observe.telemetry.samples import (
+    USERS,
+    LinkObservation,
+    LogObservation,
+    StatusObservation,
+)
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.alarms import escalation_alarms
 from tests.cluster_harness import AGENTS, DETECTION, MANIFEST
 from tests.unit.agents.test_several_incidents import ActingSwarm
 

@@ -5,24 +5,29 @@ from statistics import median
 
 import pytest
 
-from engine.agents.fixes.escalation import needs_escalation
-from engine.checks.model import RequestTotals
+from engine.agents.diagnosis import service_ranking as diagnosis
+from engine.agents.planning.fixes.escalation import needs_escalation
+from engine.agents.symptoms.probe_evidence import probe_passed_since, user_probe_anomalies
+from engine.agents.symptoms.suppression import restart_block_reason
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import FaultKind
-from engine.diagnosis import service_ranking as diagnosis
-from engine.incidents.views.fleet import service_rows
-from engine.summary.builder import describe_hypothesis
-from engine.symptoms.probe_evidence import probe_passed_since, user_probe_anomalies
-from engine.symptoms.suppression import restart_block_reason
-from engine.telemetry import probe_failures as reasons
-from engine.telemetry.probe_schedule import (
+from engine.observe.checks.model import RequestTotals
+from engine.observe.telemetry import probe_failures as reasons
+from engine.observe.telemetry.probe_schedule import (
     CancelCheckRequest,
     CheckCompletion,
     CheckScheduler,
     RotationSlot,
     SendCheckRequest,
 )
-from engine.telemetry.samples import USERS, HealthCheckResult, HealthObservation, LinkObservation
+from engine.observe.telemetry.samples import (
+    USERS,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+)
+from engine.outputs.summary.builder import describe_hypothesis
+from engine.reports.incidents.views.fleet import service_rows
 from tests.unit.agents.test_probe_evidence import APP, ERRORS, FRONT, SITE, Eyes
 
 PAGE = "http://127.0.0.1/"

@@ -1,11 +1,10 @@
 """Relayed telemetry alone triggers no action, because forging it would mislead all agents."""
 
-from engine.agents.vote.firsthand import RELAYED_ONLY, has_direct_evidence, is_relayed_only
+from engine.agents.planning.vote.firsthand import RELAYED_ONLY, has_direct_evidence, is_relayed_only
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.state_machine import IncidentStatus
-from engine.incidents.views.alarms import escalation_alarms
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import (
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import (
     AlertObservation,
     HealthCheckResult,
     HealthObservation,
@@ -14,7 +13,8 @@ from engine.telemetry.samples import (
     Observation,
     RelayMarker,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.alarms import escalation_alarms
 from tests.cluster_harness import DETECTION, MANIFEST, PAYMENTS
 from tests.shop_stream import ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_backlogs import CALM, window_with

@@ -3,7 +3,7 @@
 import pytest
 
 from engine.consensus.state_machine import IncidentStatus
-from engine.telemetry.samples import HealthCheckResult, HealthObservation
+from engine.observe.telemetry.samples import HealthCheckResult, HealthObservation
 from tests.cluster_harness import AGENTS, MANIFEST
 from tests.unit.agents.test_exception_surges import LoggedFleet
 

@@ -1,20 +1,20 @@
 """A worker that receives no requests and was suspended by a signal."""
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import (
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
+from engine.agents.symptoms.recovery import has_recovered
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.types import FaultKind, InstanceId, RestartService, ServiceName
+from engine.observe.fleet.manifest import (
     FleetStatus,
     Manifest,
     ServiceSpec,
     ServiceStatus,
 )
-from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
-from engine.core.types import FaultKind, InstanceId, RestartService, ServiceName
-from engine.incidents.views.plan_warnings import specific_warnings
-from engine.symptoms.recovery import has_recovered
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.plan_warnings import specific_warnings
 from tests.cluster_harness import AGENTS, MANIFEST, VERIFIER, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 

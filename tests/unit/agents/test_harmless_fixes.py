@@ -3,17 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes.changes import rollback_risks
-from engine.agents.fixes.harm import possible_harm
-from engine.agents.fixes.remedy import IncidentView
-from engine.changes.data_settings import NamedDatabase
-from engine.changes.model import Change, ChangeReport, ServiceState
-from engine.checks.datastores.held_jobs import consumer_finding
-from engine.checks.fix_readings import Cleanup
-from engine.checks.host.disks import FULL
-from engine.checks.host.starts import START, StartOutcome, StartProblem, start_finding
-from engine.checks.model import CheckedObject
-from engine.checks.registry import CHECKS
+from engine.agents.planning.fixes.changes import rollback_risks
+from engine.agents.planning.fixes.harm import possible_harm
+from engine.agents.planning.fixes.remedy import IncidentView
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
@@ -30,11 +22,19 @@ from engine.core.types import (
     RestartService,
     RevertChange,
 )
-from engine.incidents.views.blockers import instance_reason
-from engine.platforms.observed_state import ObservedState
-from engine.telemetry.samples import ChangesObservation, ChecksObservation
-from engine.topology.model import Connection, ExternalDependency, SystemMap
-from engine.topology.proxy.model import Address
+from engine.observe.changes.data_settings import NamedDatabase
+from engine.observe.changes.model import Change, ChangeReport, ServiceState
+from engine.observe.checks.datastores.held_jobs import consumer_finding
+from engine.observe.checks.fix_readings import Cleanup
+from engine.observe.checks.host.disks import FULL
+from engine.observe.checks.host.starts import START, StartOutcome, StartProblem, start_finding
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.registry import CHECKS
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.telemetry.samples import ChangesObservation, ChecksObservation
+from engine.observe.topology.model import Connection, ExternalDependency, SystemMap
+from engine.observe.topology.proxy.model import Address
+from engine.reports.incidents.views.blockers import instance_reason
 from tests.unit.agents.checked_site import CONNECTIONS, DB, PROXY, REDIS, WEB, WIKI, WORKER, Site
 
 STATE = Digest(bytes(32))

@@ -3,14 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes.certificates import CertificateRemedy
-from engine.agents.fixes.disks import DiskRemedy
-from engine.agents.fixes.remedy import IncidentView
-from engine.checks.fix_readings import CertificateFix, CertificateSource, Cleanup
-from engine.checks.host.disks import FILLING, FULL
-from engine.checks.model import CheckedObject, FindingSeverity
-from engine.checks.registry import CHECKS
-from engine.checks.synthetic.certificates import EXPIRED, EXPIRING
+from engine.agents.planning.fixes.certificates import CertificateRemedy
+from engine.agents.planning.fixes.disks import DiskRemedy
+from engine.agents.planning.fixes.remedy import IncidentView
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     AssessmentVerdict,
@@ -22,9 +17,14 @@ from engine.core.types import (
     RenewCertificate,
     RestartService,
 )
-from engine.incidents.views.plan_warnings import specific_warnings
-from engine.summary.guarded_phrases import irreversibility_warning
-from engine.telemetry.samples import LogObservation
+from engine.observe.checks.fix_readings import CertificateFix, CertificateSource, Cleanup
+from engine.observe.checks.host.disks import FILLING, FULL
+from engine.observe.checks.model import CheckedObject, FindingSeverity
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.synthetic.certificates import EXPIRED, EXPIRING
+from engine.observe.telemetry.samples import LogObservation
+from engine.outputs.summary.guarded_phrases import irreversibility_warning
+from engine.reports.incidents.views.plan_warnings import specific_warnings
 from tests.unit.agents.checked_site import DB, PROXY, WEB, Site
 from tests.unit.agents.deployed_site import DeployedSite
 from tests.unit.agents.test_incident_endings import log

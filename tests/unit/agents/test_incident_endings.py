@@ -2,13 +2,13 @@
 
 import pytest
 
-from engine.checks.model import FindingSeverity
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.core.types import FaultKind, ServiceName
 from engine.integrations.redis.checks import MEMORY
-from engine.telemetry.probe_failures import status_reason
-from engine.telemetry.samples import LogObservation
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.telemetry.probe_failures import status_reason
+from engine.observe.telemetry.samples import LogObservation
 from tests.unit.agents import test_ingress_suspects as ingress
 from tests.unit.agents.checked_site import CHECKS, PROXY, REDIS, WEB, WIKI, WORKER, Site
 

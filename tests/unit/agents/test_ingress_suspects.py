@@ -3,14 +3,14 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import CheckedObject
-from engine.checks.sites.catalogue import SITE_DOWN
-from engine.consensus.cluster.fleet_manifest import CallSpec
+from engine.agents.symptoms.traffic_suspects import traffic_suspects
 from engine.core.types import ServiceName
-from engine.symptoms.traffic_suspects import traffic_suspects
-from engine.telemetry.probe_failures import status_reason
-from engine.telemetry.samples import LogObservation
-from engine.topology import model
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.sites.catalogue import SITE_DOWN
+from engine.observe.fleet.manifest import CallSpec
+from engine.observe.telemetry.probe_failures import status_reason
+from engine.observe.telemetry.samples import LogObservation
+from engine.observe.topology import model
 from tests.unit.agents.checked_site import CHECKS, FLEET, PROXY, WEB, WIKI, WORKER, Site
 
 HOST = "shop.example"

@@ -3,15 +3,15 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.observer import ChangeOwner
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
-from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.lifecycle import OrchestratorPhase
 from engine.core.types import ChangeKind, ChangeVerdict, FaultKind, RollBack
-from engine.summary.builder import suspects_of
-from engine.telemetry.probe_failures import status_reason
-from engine.telemetry.samples import ChangesObservation
+from engine.observe.changes.observer import ChangeOwner
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.observe.fleet.manifest import ReleaseChange
+from engine.observe.telemetry.probe_failures import status_reason
+from engine.observe.telemetry.samples import ChangesObservation
+from engine.outputs.summary.builder import suspects_of
 from tests.unit.agents.checked_site import PROXY, REDIS, WEB
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from engine.checks.delayed_traffic import DelayedTraffic
+from engine.agents.symptoms.delayed_sources import related_to_subject
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import Anomaly, SignalId, SignalKind
-from engine.incidents.views.situation import closed_incident_summaries, troubles
-from engine.symptoms.delayed_sources import related_to_subject
-from engine.telemetry.samples import AlertObservation, HealthCheckResult
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.checks.delayed_traffic import DelayedTraffic
+from engine.observe.telemetry.samples import AlertObservation, HealthCheckResult
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
 from tests.cluster_harness import MANIFEST, PAYMENTS
 from tests.shop_stream import ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_firsthand import RelayedShop, swarm_of
@@ -36,7 +36,7 @@ def test_an_alarm_alone_is_escalated_and_restarts_nothing():
 
 @pytest.mark.parametrize("is_resolved", [True, False])
 def test_an_alert_that_only_expires_is_no_verified_recovery(is_resolved, monkeypatch):
-    monkeypatch.setattr("engine.telemetry.firing_alerts.LATE_MS", 0)
+    monkeypatch.setattr("engine.observe.telemetry.firing_alerts.LATE_MS", 0)
     swarm = swarm_of(SimulatedShop)
     for window in swarm.windows.values():
         window.alerts_last_ms = 40_000

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.telemetry import recording
-from engine.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry import recording
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
 from lab.evaluation import replay
 from lab.evaluation.methods import OWN
 from tests.little_system import ONSET_S, ServiceFailure, records

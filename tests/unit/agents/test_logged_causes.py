@@ -3,12 +3,12 @@
 import msgspec
 import pytest
 
+from engine.agents.symptoms.logged_causes import find_cause_line, logs_cause_repeatedly
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ServiceName, SignalKind
-from engine.incidents.views.alarms import escalation_alarms
-from engine.symptoms.logged_causes import find_cause_line, logs_cause_repeatedly
-from engine.telemetry.samples import LogObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.samples import LogObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.alarms import escalation_alarms
 from tests.cluster_harness import DETECTION, RESOLUTION
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 from tests.unit.agents.checked_site import WEB, Site

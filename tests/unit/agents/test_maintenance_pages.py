@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.topology import model
+from engine.observe.topology import model
 from tests.unit.agents.checked_site import ERRORS, PROXY, WEB
 from tests.unit.agents.test_site_outages import fail, server  # noqa: F401
 

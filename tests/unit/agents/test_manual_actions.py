@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.detect.severity import MeasuredImpact, severity_of
-from engine.agents.fixes.manual_actions import offered_plans
+from engine.agents.planning.detect.severity import MeasuredImpact, severity_of
+from engine.agents.planning.fixes.manual_actions import offered_plans
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.types import (
     AuthorId,
@@ -22,9 +22,9 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.views.situation import troubles
-from engine.summary.builder import build_summary
-from engine.summary.formatting import describe_response
+from engine.outputs.summary.builder import build_summary
+from engine.outputs.summary.formatting import describe_response
+from engine.reports.incidents.views.situation import troubles
 from tests.cluster_harness import AGENTS, ANOMALY, MANIFEST, OPERATOR
 from tests.unit.agents.checked_site import DB, DISK, ERRORS, LOCK, WEB, WIKI, Site
 

@@ -4,8 +4,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import CheckedObject, FindingSeverity
-from engine.checks.sites.catalogue import SITE_DOWN
+from engine.agents.symptoms.known_problems import KnownProblemsConfig
+from engine.agents.symptoms.mute_targets import finding_target
 from engine.cli import CommandError
 from engine.cli.mute import find_target
 from engine.config.discovery.known_problems import known_problems_text
@@ -22,19 +22,19 @@ from engine.core.types import (
     MuteStarted,
     MuteSuggested,
 )
-from engine.incidents.views.mutes import MuteView
-from engine.incidents.views.situation import troubles
-from engine.incidents.views.warnings import active_warnings
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.warnings import WarningGrouper
-from engine.platforms.discovered import DiscoveredService
-from engine.platforms.observed_state import ObservedState
-from engine.symptoms.known_problems import KnownProblemsConfig
-from engine.symptoms.mute_targets import finding_target
-from engine.telemetry.samples import AlertObservation, ChecksObservation, LogObservation
-from engine.topology import model
-from engine.topology.health import Availability, SiteHealth
+from engine.observe.checks.model import CheckedObject, FindingSeverity
+from engine.observe.checks.sites.catalogue import SITE_DOWN
+from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.telemetry.samples import AlertObservation, ChecksObservation, LogObservation
+from engine.observe.topology import model
+from engine.observe.topology.health import Availability, SiteHealth
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.warnings import WarningGrouper
+from engine.reports.incidents.views.mutes import MuteView
+from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.warnings import active_warnings
 from tests.cluster_harness import AGENTS, OPERATOR
 from tests.unit.agents.checked_site import (
     CHECKS,

@@ -2,11 +2,11 @@
 
 import pytest
 
+from engine.agents.symptoms.traffic_suspects import traffic_suspects
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import FaultKind, IncidentDiagnosed, RollBack
-from engine.symptoms.traffic_suspects import traffic_suspects
-from engine.telemetry.probe_failures import TIMEOUT, status_reason
-from engine.telemetry.samples import LogObservation
+from engine.observe.telemetry.probe_failures import TIMEOUT, status_reason
+from engine.observe.telemetry.samples import LogObservation
 from tests.unit.agents.checked_site import ERRORS, PROXY, WEB, Site
 
 

@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.traffic.findings import LATENCY, ROUTE_ERRORS, SITE_ERRORS
-from engine.checks.traffic_readings import FailedRequests
+from engine.agents.symptoms.finding_anomalies import finding_anomalies
+from engine.agents.symptoms.traffic_suspects import traffic_suspects
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.integrations.redis.checks import MEMORY
-from engine.symptoms.finding_anomalies import finding_anomalies
-from engine.symptoms.traffic_suspects import traffic_suspects
+from engine.observe.checks.traffic.findings import LATENCY, ROUTE_ERRORS, SITE_ERRORS
+from engine.observe.checks.traffic_readings import FailedRequests
 from tests.unit.agents.checked_site import CHECKS, ERRORS, REDIS, WEB, Site
 from tests.unit.agents.test_incident_endings import OOM, log
 from tests.unit.agents.test_manual_actions import execute_restart, run_until

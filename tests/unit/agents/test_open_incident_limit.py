@@ -1,13 +1,8 @@
 """Failures beyond the open-incident limit join one incident, which stays open until all end."""
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import (
-    FleetStatus,
-    Manifest,
-    ServiceSpec,
-    ServiceStatus,
-)
+from engine.agents.diagnosis.scope import joined_subjects
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import (
     AgentId,
@@ -18,10 +13,15 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis.scope import joined_subjects
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import AlertObservation, StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import (
+    FleetStatus,
+    Manifest,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import AlertObservation, StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
     AGENTS,
     DETECTION,

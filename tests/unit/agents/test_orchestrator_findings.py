@@ -2,18 +2,18 @@
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import (
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.symptoms.orchestrator_findings import persistent_finding
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import ChangeInitiator, FaultKind, ServiceChangeKind, ServiceName
+from engine.integrations.kubernetes.binding import Kubernetes
+from engine.observe.fleet.findings import (
     OrchestratorFinding,
     OrchestratorFindingKind,
     remedy_for_finding,
 )
-from engine.consensus.cluster.fleet_manifest import ReleaseChange
-from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import ChangeInitiator, FaultKind, ServiceChangeKind, ServiceName
-from engine.diagnosis.service_ranking import rank
-from engine.incidents.views.alarms import escalation_alarms
-from engine.integrations.kubernetes.binding import Kubernetes
-from engine.symptoms.orchestrator_findings import persistent_finding
+from engine.observe.fleet.manifest import ReleaseChange
+from engine.reports.incidents.views.alarms import escalation_alarms
 from tests.cluster_harness import DETECTION
 from tests.unit.agents.test_several_incidents import ActingSwarm
 

@@ -1,18 +1,18 @@
 """Agents receive no orchestrator status for a few seconds during an incident."""
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import (
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.types import InstanceId, ServiceName
+from engine.observe.fleet.manifest import (
     FleetStatus,
     Manifest,
     ServiceSpec,
     ServiceStatus,
 )
-from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
-from engine.core.types import InstanceId, ServiceName
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import AlertObservation, StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import AlertObservation, StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, VERIFIER, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.diagnosis.scope import causes_of
-from engine.incidents.views.summaries import open_incident_summary
-from engine.summary.findings import findings_of
-from engine.summary.impact import ImpactTracker
+from engine.agents.diagnosis.scope import causes_of
+from engine.outputs.summary.findings import findings_of
+from engine.outputs.summary.impact import ImpactTracker
+from engine.reports.incidents.views.summaries import open_incident_summary
 from tests.unit.agents.checked_site import DB, WIKI, WORKER
 from tests.unit.agents.test_site_outages import fail, server
 

@@ -2,9 +2,11 @@
 
 import pytest
 
-from engine.agents.fixes import repair_planning
-from engine.agents.fixes.escalation import needs_escalation
-from engine.agents.vote import diagnosis_role
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.fixes import repair_planning
+from engine.agents.planning.fixes.escalation import needs_escalation
+from engine.agents.planning.vote import diagnosis_role
+from engine.agents.symptoms.broken_links import cut_off_callers
 from engine.consensus.cluster.action_catalogue import plan
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import (
@@ -14,10 +16,8 @@ from engine.core.types import (
     RestartService,
     ServiceName,
 )
-from engine.diagnosis.service_ranking import rank
-from engine.symptoms.broken_links import cut_off_callers
-from engine.telemetry.samples import LogObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.samples import LogObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, LinkImpairment, ServiceImpairment, SimulatedShop
 
 LINKS = [(call.caller, call.callee) for call in SHOP.call if SHOP.spec(call.caller) is not None]

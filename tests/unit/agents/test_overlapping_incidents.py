@@ -1,12 +1,12 @@
 """An incident stays open while its own fault lasts, also if another incident affects the service."""
 
-from engine.agents.detect.sources import is_source_healthy
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.agents.diagnosis.scope import causes_of
+from engine.agents.planning.detect.sources import is_source_healthy
+from engine.agents.planning.stopwatch import Now
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import InstanceId, ServiceName, SourceKind, SymptomSource
-from engine.diagnosis.scope import causes_of
-from engine.telemetry.samples import HealthCheckResult, HealthObservation, StatusObservation
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.samples import HealthCheckResult, HealthObservation, StatusObservation
 from tests.cluster_harness import AGENTS, MANIFEST, PAYMENTS
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 

@@ -6,12 +6,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes import planning
-from engine.agents.fixes.manual_actions import offered_plans
-from engine.agents.fixes.remedy import IncidentView
-from engine.checks.datastores.queues import BUSY_CONSUMER, STUCK_CONSUMER, UNCONSUMED
-from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
-from engine.checks.registry import CHECKS
+from engine.agents.planning.fixes import planning
+from engine.agents.planning.fixes.manual_actions import offered_plans
+from engine.agents.planning.fixes.remedy import IncidentView
+from engine.agents.symptoms.stopped_services import is_forgotten
 from engine.config.loader import EngineSettings, with_bindings
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.state_machine import IncidentStatus
@@ -32,20 +30,22 @@ from engine.core.types import (
     ServiceName,
     StartService,
 )
-from engine.incidents.views.commands import describe_plan_commands
-from engine.incidents.views.plan_warnings import specific_warnings
-from engine.platforms.observed_state import ObservedState
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.datastores.queues import BUSY_CONSUMER, STUCK_CONSUMER, UNCONSUMED
+from engine.observe.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
+from engine.observe.checks.registry import CHECKS
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.platforms.tools import ActionRefusedError
+from engine.observe.telemetry.records import label_digests
+from engine.observe.telemetry.samples import USERS, AlertObservation, LinkObservation
+from engine.observe.topology.health import Availability, WorkHealth, WorkKind
+from engine.outputs.summary.builder import build_summary
+from engine.outputs.summary.formatting import describe_problem
+from engine.outputs.summary.guarded_phrases import irreversibility_warning
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.run_command import RunCommandHandler
 from engine.remediation.user_actions import BindingsWithActions, UserAction
-from engine.summary.builder import build_summary
-from engine.summary.formatting import describe_problem
-from engine.summary.guarded_phrases import irreversibility_warning
-from engine.symptoms.stopped_services import is_forgotten
-from engine.telemetry.records import label_digests
-from engine.telemetry.samples import USERS, AlertObservation, LinkObservation
-from engine.topology.health import Availability, WorkHealth, WorkKind
+from engine.reports.incidents.views.commands import describe_plan_commands
+from engine.reports.incidents.views.plan_warnings import specific_warnings
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, WEB, WIKI, WORKER, Site
 from tests.unit.agents.test_manual_actions import BOT, request, run_until, with_client
 

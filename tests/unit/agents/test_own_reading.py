@@ -5,12 +5,12 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes.own_reading import unconfirmed_target
-from engine.agents.vote import requested_plans
-from engine.checks.delayed_traffic import DelayedTraffic
+from engine.agents.planning.fixes.own_reading import unconfirmed_target
+from engine.agents.planning.vote import requested_plans
 from engine.core.types import InstanceId, ObjectRef, RestartReplica
-from engine.telemetry.samples import TargetObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.checks.delayed_traffic import DelayedTraffic
+from engine.observe.telemetry.samples import TargetObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import MANIFEST, PAYMENTS
 
 NOW_MS = 1_800_000_000_000

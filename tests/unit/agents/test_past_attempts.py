@@ -3,12 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.past_attempts import did_not_hold, exhausted_actions
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.agents.planning.past_attempts import did_not_hold, exhausted_actions
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
 from engine.consensus.cluster.genesis import ACTUATOR
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import (
     IncidentStep,
     IncidentWorsened,
@@ -22,8 +20,10 @@ from engine.core.types import (
     StepExecuted,
     StepTimedOut,
 )
-from engine.telemetry.samples import StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.telemetry.samples import StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
     DETECTION,
     MANIFEST,

@@ -5,17 +5,7 @@ import stat
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes.permissions import is_restore_outdated
-from engine.changes.machine.permissions import (
-    PathAccess,
-    PathUse,
-    PermissionChange,
-    access_digest,
-)
-from engine.changes.machine.subjects import HOST
-from engine.changes.model import Change, ChangeReport
-from engine.changes.undo_risks import PATH_PERMISSIONS
-from engine.checks.model import CheckedObject
+from engine.agents.planning.fixes.permissions import is_restore_outdated
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     ChangeKind,
@@ -26,7 +16,17 @@ from engine.core.types import (
     RevertChange,
     ServiceName,
 )
-from engine.telemetry.probe_failures import status_reason
+from engine.observe.changes.machine.permissions import (
+    PathAccess,
+    PathUse,
+    PermissionChange,
+    access_digest,
+)
+from engine.observe.changes.machine.subjects import HOST
+from engine.observe.changes.model import Change, ChangeReport
+from engine.observe.changes.undo_risks import PATH_PERMISSIONS
+from engine.observe.checks.model import CheckedObject
+from engine.observe.telemetry.probe_failures import status_reason
 from tests.unit.agents.checked_site import DB, DISK, LOCK, PROXY, WEB
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
 

@@ -5,16 +5,14 @@ from dataclasses import dataclass, field
 import msgspec
 import pytest
 
-from engine.agents.detect.opening import DEPUTY_OPENS_AFTER_MS
-from engine.agents.fixes.repair_planning import is_outdated
-from engine.agents.past_attempts import recovered_before_action
-from engine.agents.planner import AgentPlanner
-from engine.agents.proposals import PEER_PROPOSES_AFTER_MS
-from engine.agents.stopwatch import Now
-from engine.agents.timeouts import deadlines
-from engine.agents.vote.statement_log import StatementFile
-from engine.checks.model import RequestTotals
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.agents.planning.detect.opening import DEPUTY_OPENS_AFTER_MS
+from engine.agents.planning.fixes.repair_planning import is_outdated
+from engine.agents.planning.past_attempts import recovered_before_action
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.proposals import PEER_PROPOSES_AFTER_MS
+from engine.agents.planning.stopwatch import Now
+from engine.agents.planning.timeouts import deadlines
+from engine.agents.planning.vote.statement_log import StatementFile
 from engine.consensus.cluster.policy import StepTimeouts
 from engine.consensus.state_machine import Attempt, IncidentLifecycleState, IncidentStatus
 from engine.consensus.state_machine.step_timeouts import AWAITED_IN
@@ -42,14 +40,16 @@ from engine.core.types import (
     ServiceName,
     StepTimedOut,
 )
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import (
+from engine.observe.checks.model import RequestTotals
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import (
     AlertObservation,
     HealthCheckResult,
     HealthObservation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,

@@ -2,16 +2,16 @@
 
 import pytest
 
-from engine.agents.planning_schedule import (
+from engine.agents.planning.planning_schedule import (
     ATTENTION_MS,
     CHRONIC_MS,
     PlanningSchedule,
     overload_pause_ms,
 )
-from engine.checks.model import CheckReport, RequestTotals
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.types import ServiceName
-from engine.telemetry.samples import (
+from engine.observe.checks.model import CheckReport, RequestTotals
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.samples import (
     USERS,
     ChecksObservation,
     HealthCheckResult,

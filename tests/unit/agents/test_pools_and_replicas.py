@@ -2,27 +2,27 @@
 
 from msgspec.structs import replace
 
-from engine.checks.datastores.connections import POOL_EXHAUSTED
-from engine.checks.datastores.fix_targets import SignalRight
-from engine.checks.datastores.pooling import (
+from engine.agents.symptoms.full_databases import restarts_full_database
+from engine.agents.symptoms.replication_logs import logs_only_replication
+from engine.core.redaction import redact_example
+from engine.core.types import RestartService, SignalId, SignalKind, StopQuery
+from engine.integrations.postgres.standby import Standby, StandbyHistory
+from engine.observe.checks.datastores.connections import POOL_EXHAUSTED
+from engine.observe.checks.datastores.fix_targets import SignalRight
+from engine.observe.checks.datastores.pooling import (
     Pool,
     PooledClient,
     PoolHistory,
     stalled_holder_findings,
 )
-from engine.checks.datastores.replication import PRIMARY_LOST, REPLICATION
-from engine.checks.datastores.settings import StoreType
-from engine.checks.datastores.store import Store
-from engine.checks.model import CheckedObject, CheckReport, FindingSeverity
-from engine.checks.registry import CHECKS
-from engine.checks.store_roles import Role, StoreRole
-from engine.checks.tracking import ReportBuilder
-from engine.core.redaction import redact_example
-from engine.core.types import RestartService, SignalId, SignalKind, StopQuery
-from engine.integrations.postgres.standby import Standby, StandbyHistory
-from engine.symptoms.full_databases import restarts_full_database
-from engine.symptoms.replication_logs import logs_only_replication
-from engine.telemetry.samples import LogObservation
+from engine.observe.checks.datastores.replication import PRIMARY_LOST, REPLICATION
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.model import CheckedObject, CheckReport, FindingSeverity
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.store_roles import Role, StoreRole
+from engine.observe.checks.tracking import ReportBuilder
+from engine.observe.telemetry.samples import LogObservation
 from tests.unit.agents.checked_site import DB, REDIS, WEB, WIKI, Site
 from tests.unit.agents.test_database_fixes import HOLDER, DatabaseSite
 from tests.unit.incidents.views.findings_site import ShownSite

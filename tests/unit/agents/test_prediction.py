@@ -1,9 +1,9 @@
 """Prediction forecasts resource exhaustion, only on clear trends, and recovery without action."""
 
-from engine.agents.vote.prediction import expects_recovery
+from engine.agents.planning.vote.prediction import expects_recovery
+from engine.agents.symptoms.forecasts import LimitForecast, forecasts
 from engine.core.types import ServiceName, SignalId, SignalKind
-from engine.symptoms.forecasts import LimitForecast, forecasts
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import CATALOG, SHOP, ServiceImpairment, SimulatedShop
 
 

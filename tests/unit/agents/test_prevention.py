@@ -2,19 +2,19 @@
 
 import pytest
 
-from engine.checks.datastores.connections import CONNECTION_LEAK
-from engine.checks.datastores.freed_connections import FREED_CONNECTIONS
-from engine.checks.host.disks import DELETED_LOG, FILLING
-from engine.checks.host.leaks import LEAK
-from engine.checks.host.postponed import POSTPONED
-from engine.checks.model import FindingSeverity
-from engine.checks.registry import CHECKS
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import RestartService, SignalKind
-from engine.incidents.views.situation import troubles
-from engine.notify.engine_status import NotificationStage
-from engine.telemetry.samples import UsageObservation
+from engine.observe.checks.datastores.connections import CONNECTION_LEAK
+from engine.observe.checks.datastores.freed_connections import FREED_CONNECTIONS
+from engine.observe.checks.host.disks import DELETED_LOG, FILLING
+from engine.observe.checks.host.leaks import LEAK
+from engine.observe.checks.host.postponed import POSTPONED
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.registry import CHECKS
+from engine.observe.telemetry.samples import UsageObservation
+from engine.outputs.notify.engine_status import NotificationStage
+from engine.reports.incidents.views.situation import troubles
 from tests.unit.agents.checked_site import DB, PROXY, REDIS, WEB, Site
 
 

@@ -3,21 +3,23 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.detect import detection
-from engine.agents.detect.detection import fast_anomalies
-from engine.agents.fixes import repair_planning
-from engine.agents.fixes.escalation import needs_escalation
-from engine.agents.fixes.repair_planning import plan
-from engine.agents.vote import communication, diagnosis_role, prediction
-from engine.analysis.diagnosis.facts import ServiceFacts, blocked_callers
-from engine.consensus.cluster.catalogues import NEWEST
-from engine.consensus.cluster.fleet_manifest import (
-    CallSpec,
-    FleetStatus,
-    Manifest,
-    ServiceSpec,
-    ServiceStatus,
+from engine.agents.analysis.diagnosis.facts import ServiceFacts, blocked_callers
+from engine.agents.diagnosis import service_ranking as diagnosis
+from engine.agents.planning.detect import detection
+from engine.agents.planning.detect.detection import fast_anomalies
+from engine.agents.planning.fixes import repair_planning
+from engine.agents.planning.fixes.escalation import needs_escalation
+from engine.agents.planning.fixes.repair_planning import plan
+from engine.agents.planning.vote import communication, diagnosis_role, prediction
+from engine.agents.symptoms.call_graph import graph_of
+from engine.agents.symptoms.probe_evidence import (
+    incident_probe_targets,
+    latest_probe_results,
+    probes_show_recovery,
+    services_blocking_users,
+    starting_services,
 )
+from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.clock import SystemClock
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
@@ -36,21 +38,19 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis import service_ranking as diagnosis
-from engine.symptoms.call_graph import graph_of
-from engine.symptoms.probe_evidence import (
-    incident_probe_targets,
-    latest_probe_results,
-    probes_show_recovery,
-    services_blocking_users,
-    starting_services,
+from engine.observe.fleet.manifest import (
+    CallSpec,
+    FleetStatus,
+    Manifest,
+    ServiceSpec,
+    ServiceStatus,
 )
-from engine.telemetry.adapters.prometheus_settings import ProbeSource
-from engine.telemetry.adapters.synthetic_probe import SyntheticProbe
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.records import LogRecord, SpanKind, TraceSpan
-from engine.telemetry.samples import (
+from engine.observe.telemetry.adapters.prometheus_settings import ProbeSource
+from engine.observe.telemetry.adapters.synthetic_probe import SyntheticProbe
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.ingest import Ingest, Sinks
+from engine.observe.telemetry.records import LogRecord, SpanKind, TraceSpan
+from engine.observe.telemetry.samples import (
     USERS,
     AlertObservation,
     HealthCheckResult,
@@ -61,8 +61,8 @@ from engine.telemetry.samples import (
     StatusObservation,
     health_source_name,
 )
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.telemetry.source_register import SourceRegister
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.source_register import SourceRegister
 from tests.cluster_harness import MANIFEST
 
 FRONT, APP, STORE, MAILER = map(ServiceName, ("front", "app", "store", "mailer"))

@@ -2,9 +2,9 @@
 
 import pytest
 
+from engine.agents.symptoms.forecasts import forecasts
 from engine.core.types import SignalKind
-from engine.symptoms.forecasts import forecasts
-from engine.telemetry.samples import UsageObservation
+from engine.observe.telemetry.samples import UsageObservation
 from tests.unit.agents.checked_site import WORKER, Site
 
 

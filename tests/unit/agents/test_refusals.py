@@ -2,11 +2,11 @@
 
 import pytest
 
-from engine.agents.fixes.refusals import turns_clients_away
-from engine.changes.verdicts.blame import Judgement, Standing, Suspicion
-from engine.checks.sites.catalogue import SITE_DOWN
-from engine.topology.model import Route, Site
-from engine.topology.proxy.model import RouteKind
+from engine.agents.planning.fixes.refusals import turns_clients_away
+from engine.observe.changes.verdicts.blame import Judgement, Standing, Suspicion
+from engine.observe.checks.sites.catalogue import SITE_DOWN
+from engine.observe.topology.model import Route, Site
+from engine.observe.topology.proxy.model import RouteKind
 from tests.unit.agents.checked_site import PROXY
 from tests.unit.agents.deployed_site import DeployedSite
 

@@ -5,16 +5,17 @@ from typing import get_args
 
 import pytest
 
-from engine.agents.detect import detection
-from engine.agents.fixes import repair_planning
-from engine.agents.fixes.processes import SHED_S
-from engine.agents.fixes.registry import LAST_REMEDIES, REMEDIES
-from engine.agents.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
-from engine.agents.vote import communication, diagnosis_role, prediction
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.detect import detection
+from engine.agents.planning.fixes import repair_planning
+from engine.agents.planning.fixes.processes import SHED_S
+from engine.agents.planning.fixes.registry import LAST_REMEDIES, REMEDIES
+from engine.agents.planning.fixes.repair_fit import FAULTS_BY_ACTION, is_remedy_for
+from engine.agents.planning.vote import communication, diagnosis_role, prediction
+from engine.agents.symptoms.routes import has_retrying_caller, removable_replicas
+from engine.agents.symptoms.service_internals import internal_state
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import (
     AssessmentVerdict,
     EndSession,
@@ -27,12 +28,11 @@ from engine.core.types import (
     SetParameter,
     SignalKind,
 )
-from engine.diagnosis.service_ranking import rank
-from engine.symptoms.routes import has_retrying_caller, removable_replicas
-from engine.symptoms.service_internals import internal_state
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import StatusObservation, UsageObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import StatusObservation, UsageObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 CART, PAYMENTS = ServiceName("cart"), ServiceName("payments")

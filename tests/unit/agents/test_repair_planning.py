@@ -2,9 +2,9 @@
 
 from msgspec.structs import replace
 
-from engine.agents.fixes.repair_planning import RESTART, ROLL_BACK, plan
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.fixes.repair_planning import RESTART, ROLL_BACK, plan
 from engine.consensus.cluster.action_catalogue import plan_rejection_reason
-from engine.consensus.cluster.runtime_parameters import BlockingSession
 from engine.core.types import (
     EndSession,
     FaultKind,
@@ -16,8 +16,8 @@ from engine.core.types import (
     RollBack,
     ServiceName,
 )
-from engine.diagnosis.service_ranking import rank
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.runtime_parameters import BlockingSession
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 Tried = frozenset[tuple[ServiceName, str]]

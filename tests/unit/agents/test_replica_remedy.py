@@ -3,13 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes.remedy import IncidentView
-from engine.agents.fixes.replicas import ReplicaRemedy
-from engine.checks.model import CheckedObject
-from engine.checks.traffic.findings import UPSTREAM_ERRORS
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
-from engine.consensus.cluster.fleet_manifest import FleetStatus
-from engine.consensus.cluster.replica_status import ReplicaHealth, ReplicaStatus, replica_objection
+from engine.agents.planning.fixes.remedy import IncidentView
+from engine.agents.planning.fixes.replicas import ReplicaRemedy
 from engine.core.types import (
     AssessmentVerdict,
     DrainReplica,
@@ -17,6 +12,11 @@ from engine.core.types import (
     Hypothesis,
     RestartReplica,
 )
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.traffic.findings import UPSTREAM_ERRORS
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.observe.fleet.manifest import FleetStatus
+from engine.observe.fleet.replica_status import ReplicaHealth, ReplicaStatus, replica_objection
 from tests.unit.agents.checked_site import BEGAN_MS, WEB, Site
 
 FIRST, SECOND = (

@@ -5,13 +5,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.agents.changes.other_causes import survey
-from engine.agents.fixes.drains import DrainRemedy
-from engine.agents.fixes.instance_safety import plan_obstacle
-from engine.agents.fixes.remedy import IncidentView
-from engine.agents.verify.steps import CLEARANCE_MS
-from engine.agents.verify.verification import is_over
-from engine.changes.model import ChangeReadings
+from engine.agents.planning.changes.other_causes import survey
+from engine.agents.planning.fixes.drains import DrainRemedy
+from engine.agents.planning.fixes.instance_safety import plan_obstacle
+from engine.agents.planning.fixes.remedy import IncidentView
+from engine.agents.planning.verify.steps import CLEARANCE_MS
+from engine.agents.planning.verify.verification import is_over
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine import IncidentStatus
@@ -30,8 +29,9 @@ from engine.core.types import (
     StepCleared,
     UndoRequested,
 )
-from engine.incidents.views.blockers import blocking_reason
+from engine.observe.changes.model import ChangeReadings
 from engine.remediation.actuator.authorization import authorization_objection
+from engine.reports.incidents.views.blockers import blocking_reason
 from engine.server.operators.operator_commands import OperatorCommandRouter
 from engine.stream.commands import DisplayedPlan, Operator
 from tests.cluster_harness import AGENTS, OPERATOR, VERIFIER, signer_of

@@ -3,10 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.detect import detection
-from engine.agents.fixes import repair_planning
-from engine.agents.vote import communication, diagnosis_role, prediction
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.detect import detection
+from engine.agents.planning.fixes import repair_planning
+from engine.agents.planning.vote import communication, diagnosis_role, prediction
+from engine.agents.symptoms.routes import degraded_callers
 from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
@@ -19,9 +20,8 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis.service_ranking import rank
-from engine.symptoms.routes import degraded_callers
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 ORDERS, PAYMENTS, POSTGRES = map(ServiceName, ("orders", "payments", "postgres"))

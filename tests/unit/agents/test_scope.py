@@ -1,5 +1,6 @@
 """Which services can be the cause of an incident, according to the call graph."""
 
+from engine.agents.diagnosis.scope import suspects
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.consensus.state_machine.state import Attempt
 from engine.core.types import (
@@ -13,7 +14,6 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis.scope import suspects
 from tests.cluster_harness import MANIFEST
 
 PAYMENTS, ORDERS, CART = map(ServiceName, ("payments", "orders", "cart"))

@@ -3,19 +3,19 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport, CollectorStatus
-from engine.checks.network.catalogue import CHECK_IDS
-from engine.checks.reachability import PathProbe, ProbeOutcome
-from engine.checks.registry import CHECKS
-from engine.checks.traffic_readings import ServiceSockets
+from engine.agents.symptoms.suppression import awaits_status
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.core.types import PlanProposed
-from engine.notify.engine_status import UnreachableNode
+from engine.observe.checks.model import CheckReport, CollectorStatus
+from engine.observe.checks.network.catalogue import CHECK_IDS
+from engine.observe.checks.reachability import PathProbe, ProbeOutcome
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.traffic_readings import ServiceSockets
+from engine.observe.telemetry.probe_failures import TIMEOUT
+from engine.observe.telemetry.samples import ChecksObservation
+from engine.outputs.notify.engine_status import UnreachableNode
 from engine.server.nodes.absences import unexplained
-from engine.symptoms.suppression import awaits_status
-from engine.telemetry.probe_failures import TIMEOUT
-from engine.telemetry.samples import ChecksObservation
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, WEB, Site
 
 PLACES = {WEB: "app", DB: "db", REDIS: "db"}

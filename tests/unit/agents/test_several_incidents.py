@@ -2,6 +2,7 @@
 
 import pytest
 
+from engine.agents.diagnosis.scope import causes_of, scope_of
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import Automation, Rules
@@ -17,8 +18,7 @@ from engine.core.types import (
     SignalKind,
     StepExecuted,
 )
-from engine.diagnosis.scope import causes_of, scope_of
-from engine.telemetry.samples import AlertObservation
+from engine.observe.telemetry.samples import AlertObservation
 from tests.cluster_harness import MANIFEST
 from tests.shop_stream import ServiceImpairment
 from tests.unit.agents.test_warnings import Swarm

@@ -3,16 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
-from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.agents.symptoms.old_logs import logs_a_fault
+from engine.agents.symptoms.orchestrator_findings import current_findings
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.lifecycle import OrchestratorPhase
 from engine.integrations.docker.replicas import findings
 from engine.integrations.docker.state import DockerContainer
-from engine.platforms.observed_state import ObservedState
-from engine.symptoms.old_logs import logs_a_fault
-from engine.symptoms.orchestrator_findings import current_findings
-from engine.telemetry.samples import LogObservation
+from engine.observe.fleet.findings import OrchestratorFindingKind
+from engine.observe.fleet.manifest import FleetStatus
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.telemetry.samples import LogObservation
 from tests.unit.agents.test_errors_behind_proxy import BEGAN_MS, PROXY, REDIS, SHOP, Site
 from tests.unit.agents.test_work_in_progress import of_docker, unhealthy
 from tests.unit.remediation.orchestrators.test_docker_replicas import iso, running

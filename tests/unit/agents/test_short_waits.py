@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.detect.opening import DEPUTY_OPENS_AFTER_MS
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.changes.model import ChangeReport
-from engine.changes.verdicts.rules import ERRORS_LAST_MS
+from engine.agents.diagnosis.timing import REPORT_DELAY_MS
+from engine.agents.planning.detect.opening import DEPUTY_OPENS_AFTER_MS
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
+from engine.agents.symptoms.probe_evidence import MIN_WAITING, suspected_probe_targets
 from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.core.lifecycle import BACKLOG_OUTAGE_MS, LOADING_OUTAGE_MS
 from engine.core.types import (
@@ -18,10 +18,10 @@ from engine.core.types import (
     RevertChange,
     ServiceName,
 )
-from engine.diagnosis.timing import REPORT_DELAY_MS
-from engine.symptoms.probe_evidence import MIN_WAITING, suspected_probe_targets
-from engine.telemetry.probe_failures import TIMEOUT, status_reason
-from engine.telemetry.samples import probe_source_name
+from engine.observe.changes.model import ChangeReport
+from engine.observe.changes.verdicts.rules import ERRORS_LAST_MS
+from engine.observe.telemetry.probe_failures import TIMEOUT, status_reason
+from engine.observe.telemetry.samples import probe_source_name
 from tests.cluster_harness import AGENTS, RESOLUTION, signer_of
 from tests.unit.agents.checked_site import DB, WEB, Site
 from tests.unit.agents.deployed_site import PAGE, DeployedSite, Response, breaks_one_page

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from engine.agents.planner import RESUBMIT_INTERVAL_MS
+from engine.agents.planning.planner import RESUBMIT_INTERVAL_MS
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     IncidentOpened,
@@ -11,14 +11,16 @@ from engine.core.types import (
     SymptomSource,
     SymptomSourcesCited,
 )
-from engine.incidents.views.incident import LINGER_WITH_OTHERS_MS, incident_to_show
+from engine.reports.incidents.views.incident import LINGER_WITH_OTHERS_MS, incident_to_show
 from tests.cluster_harness import AGENTS
 from tests.unit.agents.checked_site import WEB, Site
 from tests.unit.agents.test_success_needs_evidence import restart_and_heal, run_until
 
 
 def test_a_withdrawn_recovery_is_reported_again_without_a_delay(monkeypatch):
-    monkeypatch.setattr("engine.agents.planner.RESUBMIT_INTERVAL_MS", 1_000 * RESUBMIT_INTERVAL_MS)
+    monkeypatch.setattr(
+        "engine.agents.planning.planner.RESUBMIT_INTERVAL_MS", 1_000 * RESUBMIT_INTERVAL_MS
+    )
     site = Site()
     submit = site.harness.say
 

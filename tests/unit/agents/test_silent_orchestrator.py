@@ -2,7 +2,7 @@
 
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import Anomaly, IncidentOpened, SignalId, SignalKind
-from engine.telemetry.samples import USERS
+from engine.observe.telemetry.samples import USERS
 from tests.cluster_harness import AGENTS
 from tests.unit.agents.checked_site import PROXY, Site
 

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from engine.agents.diagnosis.similar_incidents import MAX_WEIGHT, weigh_by_history
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.state import IncidentSignature
@@ -19,8 +20,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis.similar_incidents import MAX_WEIGHT, weigh_by_history
-from engine.incidents.postmortem.wording import describe_reason
+from engine.reports.incidents.postmortem.wording import describe_reason
 from tests.cluster_harness import ANOMALY, CATALOG, CHECKOUT, DETECTION, PAYMENTS, ClusterHarness
 from tests.shop_stream import ServiceImpairment
 from tests.unit.agents.test_several_incidents import ActingSwarm

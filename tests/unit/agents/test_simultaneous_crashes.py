@@ -1,13 +1,13 @@
 """Two unrelated services crash together: a restart is judged by its own service alone."""
 
-from engine.agents.stopwatch import Now
+from engine.agents.planning.stopwatch import Now
 from engine.consensus.cluster.certificate import certificate_digest
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import InstanceId, OutcomeKind, ServiceName, StepExecuted
-from engine.summary.builder import build_summary
-from engine.telemetry.samples import StatusObservation
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.samples import StatusObservation
+from engine.outputs.summary.builder import build_summary
 from tests.cluster_harness import MANIFEST, PAYMENTS
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import CheckedObject
-from engine.checks.sites.catalogue import DENIED_PATH, SITE_DOWN
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
-from engine.summary.builder import build_summary
-from engine.summary.findings import failing_sites
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.sites.catalogue import DENIED_PATH, SITE_DOWN
+from engine.outputs.summary.builder import build_summary
+from engine.outputs.summary.findings import failing_sites
 from tests.unit.agents import test_site_outages
 from tests.unit.agents.checked_site import CHECKS, DB, ERRORS, PROXY, WEB, WIKI
 from tests.unit.agents.test_own_actions import stop

@@ -3,14 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.detect.mute_filter import MuteFilter
-from engine.agents.fixes.plan_doubts import restart_doubt
-from engine.checks.mapping.externals import UNRESPONSIVE
-from engine.checks.model import CheckedObject
-from engine.checks.sites.catalogue import SITE_DOWN
-from engine.checks.synthetic.key_pairs import KEY_MISMATCH
-from engine.checks.traffic_readings import UNPROBED_ROUTES, FailedRequests
-from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, CallSpec, FleetStatus
+from engine.agents.diagnosis.scope import causes_of
+from engine.agents.diagnosis.shared_backends import without_claimed_lines
+from engine.agents.planning.detect.mute_filter import MuteFilter
+from engine.agents.planning.fixes.plan_doubts import restart_doubt
+from engine.agents.symptoms.logged_causes import find_cause_line
+from engine.agents.symptoms.site_outages import awaits_site_probe, only_site_of
+from engine.agents.symptoms.stopped_services import is_forgotten
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     Citation,
@@ -26,22 +25,23 @@ from engine.core.types import (
     SignalKind,
     StartService,
 )
-from engine.diagnosis.scope import causes_of
-from engine.diagnosis.shared_backends import without_claimed_lines
-from engine.incidents.views.current_failures import current_failures
-from engine.incidents.views.fleet import service_rows
+from engine.observe.checks.mapping.externals import UNRESPONSIVE
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.sites.catalogue import SITE_DOWN
+from engine.observe.checks.synthetic.key_pairs import KEY_MISMATCH
+from engine.observe.checks.traffic_readings import UNPROBED_ROUTES, FailedRequests
+from engine.observe.fleet.manifest import EXTERNAL_CALLER, CallSpec, FleetStatus
+from engine.observe.telemetry.probe_failures import status_reason
+from engine.observe.telemetry.samples import LogObservation, StatusObservation
+from engine.observe.topology import model
+from engine.observe.topology.proxy.model import RouteKind
+from engine.outputs.summary.builder import SummaryContext, build_summary
+from engine.outputs.summary.findings import failing_sites, findings_of
+from engine.outputs.summary.formatting import describe_losses, headline
+from engine.outputs.summary.model import UserImpact
+from engine.reports.incidents.views.current_failures import current_failures
+from engine.reports.incidents.views.fleet import service_rows
 from engine.stream.state import Health
-from engine.summary.builder import SummaryContext, build_summary
-from engine.summary.findings import failing_sites, findings_of
-from engine.summary.formatting import describe_losses, headline
-from engine.summary.model import UserImpact
-from engine.symptoms.logged_causes import find_cause_line
-from engine.symptoms.site_outages import awaits_site_probe, only_site_of
-from engine.symptoms.stopped_services import is_forgotten
-from engine.telemetry.probe_failures import status_reason
-from engine.telemetry.samples import LogObservation, StatusObservation
-from engine.topology import model
-from engine.topology.proxy.model import RouteKind
 from tests.cluster_harness import OPERATOR
 from tests.unit.agents.checked_site import (
     CHECKS,

@@ -5,10 +5,9 @@ Such an agent never observed the failure, so the absence of anomalies proves not
 
 import pytest
 
-from engine.agents.detect.sources import is_source_healthy
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.agents.planning.detect.sources import is_source_healthy
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
     ChangeInitiator,
@@ -25,9 +24,10 @@ from engine.core.types import (
     SymptomSourcesCleared,
 )
 from engine.core.types import ChangeInitiator as Who
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.firing_alerts import DEFAULT_REPEAT_INTERVAL_MS, LATE_MS
-from engine.telemetry.samples import (
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.firing_alerts import DEFAULT_REPEAT_INTERVAL_MS, LATE_MS
+from engine.observe.telemetry.samples import (
     USERS,
     AlertObservation,
     HealthCheckResult,
@@ -35,7 +35,7 @@ from engine.telemetry.samples import (
     LinkObservation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, PAYMENTS, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 

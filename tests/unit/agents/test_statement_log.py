@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.agents.vote.statement_log import MAX_KEPT, StatementFile
+from engine.agents.planning.vote.statement_log import MAX_KEPT, StatementFile
 from engine.core.codec import Malformed
 from engine.core.types import AssessmentVerdict, Digest, IncidentKey, PlanAssessed
 

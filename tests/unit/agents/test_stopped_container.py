@@ -5,13 +5,13 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.sites.catalogue import SITE_DOWN
 from engine.core.lifecycle import ContainerHealth
 from engine.core.types import StartService
-from engine.incidents.views.situation import troubles
 from engine.integrations.docker.state import parse_exit_events, state_from_docker
-from engine.summary.builder import build_summary
-from engine.summary.formatting import headline
+from engine.observe.checks.sites.catalogue import SITE_DOWN
+from engine.outputs.summary.builder import build_summary
+from engine.outputs.summary.formatting import headline
+from engine.reports.incidents.views.situation import troubles
 from tests.unit.agents.checked_site import CHECKS, DB, WEB
 from tests.unit.agents.test_site_outages import fail, server_with
 from tests.unit.remediation.orchestrators.test_docker_state import ID, container

@@ -1,6 +1,6 @@
 """Tests of an incident's age, which limits every wait."""
 
-from engine.agents.stopwatch import Now, Stopwatch
+from engine.agents.planning.stopwatch import Now, Stopwatch
 from tests.unit.agents.checked_site import Site
 
 

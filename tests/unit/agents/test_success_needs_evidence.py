@@ -3,12 +3,14 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.fixes.plan_doubts import restart_doubt
-from engine.agents.past_attempts import recovered_before_action
-from engine.agents.verify.recovery_evidence import is_slowness_learned
-from engine.agents.vote.assessment import assess_plan
-from engine.analysis.detection.live_detector import LiveDetector
-from engine.checks.traffic_readings import FailedRequests, PeerWait, ServiceSockets
+from engine.agents.analysis.detection.live_detector import LiveDetector
+from engine.agents.diagnosis.collection import collect_evidence
+from engine.agents.diagnosis.direct_causes import Outage
+from engine.agents.diagnosis.mechanisms import processes
+from engine.agents.planning.fixes.plan_doubts import restart_doubt
+from engine.agents.planning.past_attempts import recovered_before_action
+from engine.agents.planning.verify.recovery_evidence import is_slowness_learned
+from engine.agents.planning.vote.assessment import assess_plan
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.attributes import has_recovery_status
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
@@ -28,21 +30,19 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis.collection import collect_evidence
-from engine.diagnosis.direct_causes import Outage
-from engine.diagnosis.mechanisms import processes
-from engine.incidents.postmortem.listing import row_of
-from engine.incidents.postmortem.wording import describe_status
-from engine.incidents.views.alarms import escalation_alarms
-from engine.incidents.views.situation import closed_incident_summaries, troubles
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.message import NotificationMessage
+from engine.observe.checks.traffic_readings import FailedRequests, PeerWait, ServiceSockets
+from engine.observe.telemetry.active_anomalies import ActiveAnomaly
+from engine.observe.telemetry.samples import HealthCheckResult, HealthObservation, LinkObservation
+from engine.observe.telemetry.series import LinkSeries
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.message import NotificationMessage
+from engine.reports.incidents.postmortem.listing import row_of
+from engine.reports.incidents.postmortem.wording import describe_status
+from engine.reports.incidents.views.alarms import escalation_alarms
+from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
 from engine.stream.labels import status_label
-from engine.telemetry.active_anomalies import ActiveAnomaly
-from engine.telemetry.samples import HealthCheckResult, HealthObservation, LinkObservation
-from engine.telemetry.series import LinkSeries
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS
 from tests.unit.agents.checked_site import DB, ERRORS, FLEET, PROXY, WEB, WORKER, Site
 from tests.unit.agents.test_incident_endings import log

@@ -3,18 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.detect import detection
-from engine.agents.fixes import repair_planning
-from engine.agents.vote import diagnosis_role, prediction
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.detect import detection
+from engine.agents.planning.fixes import repair_planning
+from engine.agents.planning.vote import diagnosis_role, prediction
+from engine.agents.symptoms.suppression import is_plan_blocked, restart_block_reason
 from engine.consensus.cluster.action_catalogue import plan as planned
-from engine.consensus.cluster.fleet_manifest import (
-    CallSpec,
-    FleetStatus,
-    Manifest,
-    Objective,
-    ServiceSpec,
-    ServiceStatus,
-)
 from engine.core.lifecycle import (
     OrchestratorPhase,
     ProcessLifecycle,
@@ -33,17 +27,23 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.core.types import ChangeInitiator as Who
-from engine.diagnosis.service_ranking import rank
-from engine.platforms.observed_state import ObservedState
-from engine.symptoms.suppression import is_plan_blocked, restart_block_reason
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import (
+from engine.observe.fleet.manifest import (
+    CallSpec,
+    FleetStatus,
+    Manifest,
+    Objective,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import (
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 WEB, STORE = ServiceName("web"), ServiceName("store")
 FLEET = Manifest(

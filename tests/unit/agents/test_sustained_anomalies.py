@@ -5,16 +5,16 @@ from typing import NamedTuple
 
 import pytest
 
-from engine.agents.detect.detection import anomalies, incident_subject
-from engine.agents.vote.firsthand import has_direct_evidence, is_relayed_only
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.detect.detection import anomalies, incident_subject
+from engine.agents.planning.vote.firsthand import has_direct_evidence, is_relayed_only
+from engine.agents.symptoms.recovery import has_recovered
 from engine.core.types import ServiceName, SignalKind
-from engine.diagnosis.service_ranking import rank
-from engine.symptoms.recovery import has_recovered
-from engine.telemetry.active_anomalies import ActiveAnomaly
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.samples import RelayMarker
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.active_anomalies import ActiveAnomaly
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import RelayMarker
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.lived_run import FLEET
 
 PAY = ServiceName("pay")

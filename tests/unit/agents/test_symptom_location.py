@@ -2,9 +2,14 @@
 
 import pytest
 
-from engine.agents.detect import detection
-from engine.agents.fixes import repair_planning
-from engine.agents.vote import communication, diagnosis_role, prediction
+from engine.agents.planning.detect import detection
+from engine.agents.planning.fixes import repair_planning
+from engine.agents.planning.vote import communication, diagnosis_role, prediction
+from engine.agents.symptoms.symptom_location import (
+    failing_datastore,
+    indicator_services,
+    worked_after_change,
+)
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
     AssessmentVerdict,
@@ -19,12 +24,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.symptoms.symptom_location import (
-    failing_datastore,
-    indicator_services,
-    worked_after_change,
-)
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 CART, CATALOG, PAYMENTS, POSTGRES = map(ServiceName, ("cart", "catalog", "payments", "postgres"))

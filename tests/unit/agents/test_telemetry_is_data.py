@@ -12,12 +12,12 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from engine.agents.diagnosis.service_ranking import rank
 from engine.core.codec import encode
 from engine.core.types import CertificateSigned, Hypothesis, IncidentDiagnosed, PlanProposed
-from engine.diagnosis.service_ranking import rank
-from engine.telemetry.logs import Tail, TemplateCounter
-from engine.telemetry.prometheus import TextReader
-from engine.telemetry.samples import (
+from engine.observe.telemetry.logs import Tail, TemplateCounter
+from engine.observe.telemetry.prometheus import TextReader
+from engine.observe.telemetry.samples import (
     LINK_METRICS,
     SERVICE_METRICS,
     AlertObservation,
@@ -25,8 +25,8 @@ from engine.telemetry.samples import (
     LogObservation,
     Observation,
 )
-from engine.telemetry.scrapes import links_in, service_in
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.scrapes import links_in, service_in
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS
 from tests.shop_stream import SHOP, SimulatedShop
 from tests.unit.agents.test_warnings import Swarm

@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.checks.registry import CHECKS
-from engine.checks.traffic.findings import ROUTE_ERRORS, SITE_ERRORS
 from engine.core.types import RestartService
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.traffic.findings import ROUTE_ERRORS, SITE_ERRORS
 from tests.unit.agents.checked_site import WEB, Site
 
 

@@ -2,15 +2,15 @@
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
-from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.agents.diagnosis.scope import is_apart_from_users
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.symptoms.orchestrator_findings import finding_needing_operator
 from engine.core.types import ServiceName
-from engine.diagnosis.scope import is_apart_from_users
-from engine.diagnosis.service_ranking import rank
-from engine.incidents.views.degraded_workloads import workload_warnings
 from engine.integrations.kubernetes.binding import Kubernetes
-from engine.notify.engine_status import ActiveWarning
-from engine.symptoms.orchestrator_findings import finding_needing_operator
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.observe.fleet.manifest import FleetStatus
+from engine.outputs.notify.engine_status import ActiveWarning
+from engine.reports.incidents.views.degraded_workloads import workload_warnings
 from tests.unit.agents.checked_site import PROXY, WEB, WORKER, Site
 
 WRONG_PORT = OrchestratorFinding(OrchestratorFindingKind.LEADS_ASTRAY, "Service web", serves=True)

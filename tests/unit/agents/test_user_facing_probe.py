@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
-from engine.incidents.views.fleet import service_rows
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.observe.telemetry.cadence import UNDECLARED, cadence_of
+from engine.observe.telemetry.samples import USERS, LinkObservation, Observation, StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.fleet import service_rows
 from engine.stream.state import Health
-from engine.telemetry.cadence import UNDECLARED, cadence_of
-from engine.telemetry.samples import USERS, LinkObservation, Observation, StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import DETECTION, MANIFEST, PAYMENTS
 from tests.shop_stream import GATEWAY, ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_several_incidents import ActingSwarm

@@ -2,12 +2,12 @@
 
 import pytest
 
+from engine.agents.symptoms.probe_evidence import incident_probe_targets, starting_services
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.types import Policy, ServiceName
-from engine.symptoms.probe_evidence import incident_probe_targets, starting_services
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.probe_schedule import (
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.probe_schedule import (
     CancelCheckRequest,
     CheckCompletion,
     CheckScheduler,
@@ -15,7 +15,7 @@ from engine.telemetry.probe_schedule import (
     SendCheckRequest,
     all_checked_ms,
 )
-from engine.telemetry.samples import (
+from engine.observe.telemetry.samples import (
     USERS,
     HealthCheckResult,
     HealthObservation,

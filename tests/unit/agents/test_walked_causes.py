@@ -3,46 +3,46 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import (
+from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
+from engine.core.types import IncidentDiagnosed, PlanProposed
+from engine.observe.checks.model import (
     CheckedObject,
     RequestWalk,
     WalkedCause,
 )
-from engine.checks.plugins.findings import RESULT, plugin_finding
-from engine.checks.plugins.output import parse_output
-from engine.checks.plugins.settings import CommandCheckConfig
-from engine.checks.sites.catalogue import (
+from engine.observe.checks.plugins.findings import RESULT, plugin_finding
+from engine.observe.checks.plugins.output import parse_output
+from engine.observe.checks.plugins.settings import CommandCheckConfig
+from engine.observe.checks.sites.catalogue import (
     FILE_LOCK,
     INVALID_CONFIGURATION,
     SECURITY_DENIAL,
     SITE_DOWN,
     WALK_CHECKS,
 )
-from engine.checks.tracking import with_chain
-from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
-from engine.core.types import IncidentDiagnosed, PlanProposed
-from engine.incidents.views.plan_warnings import specific_warnings
-from engine.incidents.views.situation import troubles
-from engine.incidents.views.timeline_fields import title_of
-from engine.notify.channels.discord import render_discord_message
-from engine.notify.channels.slack import render_slack_message
-from engine.notify.channels.teams import render_teams_card
-from engine.notify.engine_status import (
+from engine.observe.checks.tracking import with_chain
+from engine.observe.topology.health import Availability
+from engine.observe.topology.model import SystemMap
+from engine.observe.walk.findings import reproduced_findings, request_chain
+from engine.observe.walk.model import Cause, Step, StepResult, Walk
+from engine.outputs.notify.channels.discord import render_discord_message
+from engine.outputs.notify.channels.slack import render_slack_message
+from engine.outputs.notify.channels.teams import render_teams_card
+from engine.outputs.notify.engine_status import (
     EngineStatusReport,
     FieldLabel,
     NotificationStage,
 )
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.pages import phone_lines
-from engine.summary.builder import SummaryContext, build_summary
-from engine.summary.findings import reported_finding
-from engine.summary.formatting import headline
-from engine.summary.impact import ImpactTracker
-from engine.summary.walks import all_hops, failing_hop, walk_command
-from engine.topology.health import Availability
-from engine.topology.model import SystemMap
-from engine.walk.findings import reproduced_findings, request_chain
-from engine.walk.model import Cause, Step, StepResult, Walk
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.pages import phone_lines
+from engine.outputs.summary.builder import SummaryContext, build_summary
+from engine.outputs.summary.findings import reported_finding
+from engine.outputs.summary.formatting import headline
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.walks import all_hops, failing_hop, walk_command
+from engine.reports.incidents.views.plan_warnings import specific_warnings
+from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.timeline_fields import title_of
 from tests.cluster_harness import restart
 from tests.unit.agents.checked_site import CHECKS, DB, REDIS, WEB, WIKI
 from tests.unit.agents.test_site_outages import fail, server_with

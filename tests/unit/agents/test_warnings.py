@@ -2,8 +2,8 @@
 
 import pytest
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
@@ -23,7 +23,7 @@ from engine.core.types import (
     SignalKind,
     StepExecuted,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, PREDICTION, ClusterHarness, signer_of
 from tests.shop_stream import MAX_FILES, ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_planner import Memory
@@ -130,7 +130,7 @@ def test_agents_that_see_no_leak_do_not_confirm_the_warnings_of_others() -> None
 def test_a_distant_limit_raises_a_warning_but_opens_no_incident(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("engine.symptoms.forecasts.HORIZON_MS", 5_000)
+    monkeypatch.setattr("engine.agents.symptoms.forecasts.HORIZON_MS", 5_000)
     swarm = Swarm()
     swarm.leak()
     swarm.live(33)

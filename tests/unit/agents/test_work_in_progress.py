@@ -5,9 +5,8 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.planner import AgentPlanner
-from engine.agents.stopwatch import Now
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
+from engine.agents.planning.planner import AgentPlanner
+from engine.agents.planning.stopwatch import Now
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.lifecycle import (
     ON_DEMAND,
@@ -27,9 +26,10 @@ from engine.core.types import (
 )
 from engine.integrations.docker.replicas import findings
 from engine.integrations.docker.state import DockerContainer, state_from_docker
-from engine.platforms.observed_state import ObservedState
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import (
+from engine.observe.fleet.manifest import FleetStatus, ReleaseChange, ServiceStatus
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import (
     USERS,
     HealthCheckResult,
     HealthObservation,
@@ -38,7 +38,7 @@ from engine.telemetry.samples import (
     Observation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, PAYMENTS, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 from tests.unit.remediation.orchestrators.test_docker_replicas import created, iso, running

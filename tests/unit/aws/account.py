@@ -8,13 +8,13 @@ from functools import cache
 import botocore.session
 from botocore.validate import validate_parameters
 
-from engine.checks.settings import ChecksConfig
 from engine.integrations.aws.model import Key, Kind
 from engine.integrations.aws.operations import READS, Region
 from engine.integrations.aws.reader import CallFailure, Reader
 from engine.integrations.aws.resources.inventory import read_inventory
 from engine.integrations.aws.resources.owners import read_owners
 from engine.integrations.aws.survey import Surveyor
+from engine.observe.checks.settings import ChecksConfig
 from engine.server.account_inspection import inspection_of
 from tests.unit.core.aws.stacks import CloudFormation
 

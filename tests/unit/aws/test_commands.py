@@ -8,7 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from engine.cli import CommandError, connect, inspect
+from engine.cli import CommandError
+from engine.cli.connect import command as connect
+from engine.cli.inspect import command as inspect
 from engine.config.loader import read_settings
 from engine.core.codec import Malformed
 from engine.integrations.aws.client import RegionClient

@@ -5,11 +5,11 @@ from types import SimpleNamespace
 import pytest
 from botocore.exceptions import ClientError
 
-from engine.cli.doctor_settings import examine_settings
+from engine.cli.doctor.settings import examine_settings
 from engine.config.loader import read_settings
 from engine.core.codec import Malformed
 from engine.integrations.aws.model import IGNORE_TAG, MANAGED_TAG, READ_ONLY_TAG
-from engine.integrations.aws.rights import read_policy
+from engine.integrations.aws.permissions import read_policy
 from infra.deploy.connected.facts import require_complete
 from infra.deploy.connected.grants import read_grants
 from lab.aws_account.permissions.policies import Access, is_allowed
@@ -142,7 +142,7 @@ def test_each_obstacle_is_named_with_its_resources(account, doctor, event, names
 
 
 def test_a_handwritten_service_needs_the_tag_on_its_tasks_too(account, doctor, monkeypatch):
-    monkeypatch.setattr("engine.cli.doctor_settings._aws", lambda _: ())
+    monkeypatch.setattr("engine.cli.doctor.settings._aws", lambda _: ())
     account.service["tags"] = [{"key": MANAGED_TAG, "value": "small"}]
 
     assert doctor(more=HANDWRITTEN)[:-1] == [

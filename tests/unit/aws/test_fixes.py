@@ -7,18 +7,18 @@ import pytest
 from botocore.validate import validate_parameters
 from msgspec.structs import replace
 
-from engine.changes.observer import PartsReading
-from engine.changes.tracker import ChangeTracker
 from engine.integrations.aws.client import RegionClient
 from engine.integrations.aws.definition_copies import register_call
 from engine.integrations.aws.model import IGNORE_TAG
 from engine.integrations.aws.operations import FIXES, Call, iam_action
 from engine.integrations.aws.parts import part_of
+from engine.integrations.aws.permissions import fix_policies, fix_policy, read_policy
 from engine.integrations.aws.restorer import RESTORER
-from engine.integrations.aws.rights import fix_policies, fix_policy, read_policy
 from engine.integrations.aws.scope import AwsConfig
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.observer import PartsReading
+from engine.observe.changes.tracker import ChangeTracker
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from tests.unit.aws.account import ORDERS, REGION, THUMBS, arn, model
 
 

@@ -4,15 +4,15 @@ import json
 
 import pytest
 
-from engine.changes.undo_risks import undo_risks
-from engine.incidents.views.fleet import service_rows
 from engine.integrations.aws.budget import POLLING, BudgetedCalls
 from engine.integrations.aws.model import Key, Kind
 from engine.integrations.aws.parts import part_of
 from engine.integrations.aws.report import SurveyReport
 from engine.integrations.aws.resources.error_logs import error_in
 from engine.integrations.aws.survey import Surveyor
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.changes.undo_risks import undo_risks
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.fleet import service_rows
 from tests.cluster_harness import MANIFEST, PAYMENTS
 from tests.unit.aws.account import DB_HOST, ORDERS, REGION, THUMBS, arn
 

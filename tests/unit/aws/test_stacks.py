@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from engine.cli import inspect
+from engine.cli.inspect import command as inspect
 from engine.core.codec import Malformed
 from engine.integrations.aws.budget import POLLING, BudgetedCalls
 from engine.integrations.aws.find import discover
@@ -17,8 +17,8 @@ from engine.integrations.aws.resources.owners import read_owners
 from engine.integrations.aws.restorer import RESTORER
 from engine.integrations.aws.scope import AwsConfig
 from engine.integrations.aws.workload_sources import WORKLOAD_SOURCES
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from tests.unit.aws.account import BALANCER, ORDERS, REGION, SECRET, TARGETS, THUMBS, arn, model
 from tests.unit.aws.full_account import FullAccount
 from tests.unit.aws.test_commands import AWS, run

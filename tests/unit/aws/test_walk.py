@@ -4,7 +4,7 @@ import pytest
 
 from engine.integrations.aws.read import state_of
 from engine.integrations.aws.survey import Surveyor
-from engine.topology.health import Availability
+from engine.observe.topology.health import Availability
 from tests.unit.aws.account import DB_HOST, ORDERS, SITE, THUMBS, arn
 
 

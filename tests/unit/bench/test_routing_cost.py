@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.assistant.investigations.cases import BUNDLED_CASES, read_cases
 from engine.llm.model import TokenUsage
 from engine.llm.prices import Price
+from engine.reports.assistant.investigations.cases import BUNDLED_CASES, read_cases
 from lab.bench import routing_cost
 
 

@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from engine.telemetry.adapters.raw_request import read
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.adapters.raw_request import read
+from engine.observe.telemetry.service_names import ServiceNames
 from lab.bench.sent_telemetry import NAMES, lines, series, spans
 
 AT_NS = 1_700_000_000_000_000_000

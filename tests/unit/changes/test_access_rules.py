@@ -5,19 +5,19 @@ import subprocess
 
 import pytest
 
-from engine.changes.access_rules import lifts_restriction
-from engine.changes.observer import Part, WriteAccess
-from engine.changes.read.files import FileContent, FileReader
-from engine.changes.read.host.writers import ServiceWriters
-from engine.changes.undo_risks import (
+from engine.core.types import ChangeKind
+from engine.observe.changes.access_rules import lifts_restriction
+from engine.observe.changes.observer import Part, WriteAccess
+from engine.observe.changes.read.files import FileContent, FileReader
+from engine.observe.changes.read.host.writers import ServiceWriters
+from engine.observe.changes.undo_risks import (
     ACCESS_RULE,
     DATA_LOCATION,
     SERVICE_DATA,
     granting_options,
     undo_risks,
 )
-from engine.core.types import ChangeKind
-from engine.host.users import User
+from engine.observe.host.users import User
 
 NGINX = "server {\n listen 80;\n location /ops { allow 10.0.0.0/8; deny all; }\n location / {\n %s\n }\n}"
 APACHE = "<VirtualHost *:80>\n<Location />\n%s\n</Location>\n</VirtualHost>"

@@ -3,13 +3,13 @@
 import msgspec
 import pytest
 
-from engine.changes.comparison import compare, describe_comparison
-from engine.changes.inventory import MAX_ITEMS, list_items
-from engine.changes.observer import ContentFormat, Part
 from engine.cli import CommandError
-from engine.cli.fleet_diff import compare_all, diff_lines, instances_in_order
+from engine.cli.fleet.diff import compare_all, diff_lines, instances_in_order
 from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeKind
+from engine.observe.changes.comparison import compare, describe_comparison
+from engine.observe.changes.inventory import MAX_ITEMS, list_items
+from engine.observe.changes.observer import ContentFormat, Part
 from engine.stream.inventories import as_answer, from_answer
 from engine.stream.queries import Diagnostics, QueryFailed
 from engine.stream.state import Health, ServiceRow

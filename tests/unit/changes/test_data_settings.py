@@ -2,21 +2,21 @@
 
 import pytest
 
-from engine.changes.data_settings import NamedDatabase, may_move_data, named_database
-from engine.changes.host.releases import is_migration
-from engine.changes.observer import ContentFormat, Part
-from engine.changes.read.host.trees import compare_releases
-from engine.changes.undo_risks import (
+from engine.core.types import ChangeKind
+from engine.integrations.docker.parts import parts_of
+from engine.integrations.docker.spec import ContainerSpec, Definition
+from engine.integrations.kubernetes.changes.objects import object_part, workload_parts
+from engine.observe.changes.data_settings import NamedDatabase, may_move_data, named_database
+from engine.observe.changes.host.releases import is_migration
+from engine.observe.changes.observer import ContentFormat, Part
+from engine.observe.changes.read.host.trees import compare_releases
+from engine.observe.changes.undo_risks import (
     DATA_LOCATION,
     MOUNTS,
     POSSIBLE_MIGRATION,
     RIGHTS,
     undo_risks,
 )
-from engine.core.types import ChangeKind
-from engine.integrations.docker.parts import parts_of
-from engine.integrations.docker.spec import ContainerSpec, Definition
-from engine.integrations.kubernetes.changes.objects import object_part, workload_parts
 
 
 def part(name, text):

@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.changes.verdicts.delayed import DelayedEvidence, judge_delayed
-from engine.changes.verdicts.ids import Reason
-from engine.checks.delayed_traffic import DelayedTraffic, RequestPeriod
 from engine.core.types import ChangeVerdict
+from engine.observe.changes.verdicts.delayed import DelayedEvidence, judge_delayed
+from engine.observe.changes.verdicts.ids import Reason
+from engine.observe.checks.delayed_traffic import DelayedTraffic, RequestPeriod
 
 MINUTE, CHANGED = 60_000, 6_000_000
 BLAMED = DelayedEvidence(blamed_ms=CHANGED + 3 * MINUTE, is_critical=True, is_failing=True)

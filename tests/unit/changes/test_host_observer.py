@@ -12,26 +12,26 @@ from pathlib import Path
 
 import pytest
 
-from engine.changes.diffs import summary_of
-from engine.changes.host.launch import HostService
-from engine.changes.ini_sections import replace_section
-from engine.changes.observer import ContentFormat, Part
-from engine.changes.read.files import FileReader
-from engine.changes.read.host import scan
-from engine.changes.read.host.observer import HostObserver
-from engine.changes.read.host.watched_paths import WatchedPaths
-from engine.changes.settings import ChangesConfig
-from engine.changes.undo_risks import ACCESS_RULE, SERVICE_DATA, undo_risks
-from engine.checks.collector import CheckContext, ServiceTarget
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.table import table_lines
 from engine.config.discovery.undo import with_undo
 from engine.config.host_services import host_service
 from engine.core.types import ChangeKind
-from engine.host.processes import arguments_of, process_tree
 from engine.integrations.pm2.binding import Pm2
 from engine.integrations.systemd.binding import Systemd
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.changes.diffs import summary_of
+from engine.observe.changes.host.launch import HostService
+from engine.observe.changes.ini_sections import replace_section
+from engine.observe.changes.observer import ContentFormat, Part
+from engine.observe.changes.read.files import FileReader
+from engine.observe.changes.read.host import scan
+from engine.observe.changes.read.host.observer import HostObserver
+from engine.observe.changes.read.host.watched_paths import WatchedPaths
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.undo_risks import ACCESS_RULE, SERVICE_DATA, undo_risks
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.host.processes import arguments_of, process_tree
+from engine.observe.platforms.discovered import DiscoveredService
 from engine.server.changes.host_observers import host_observers
 from tests.unit.checks.datastores.servers import until
 

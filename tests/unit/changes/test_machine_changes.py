@@ -7,24 +7,24 @@ from datetime import datetime
 
 import pytest
 
-from engine.changes.machine import subjects
-from engine.changes.machine.listings import (
+from engine.core.redaction import redact_configuration
+from engine.observe.changes.machine import subjects
+from engine.observe.changes.machine.listings import (
     iptables_chains,
     iptables_lines,
     mount_lines,
     nftables_lines,
 )
-from engine.changes.machine.recent import MAX_CHANGES, describe_host_changes
-from engine.changes.read.machine.observers import (
+from engine.observe.changes.machine.recent import MAX_CHANGES, describe_host_changes
+from engine.observe.changes.read.machine.observers import (
     FileObserver,
     LanguagePackageObserver,
     ListingObserver,
 )
-from engine.changes.read.machine.recent import recent_host_changes
-from engine.changes.settings import ChangesConfig
-from engine.changes.store.stored_tracker import StoredTracker
-from engine.checks.collector import CheckContext
-from engine.core.redaction import redact_configuration
+from engine.observe.changes.read.machine.recent import recent_host_changes
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.store.stored_tracker import StoredTracker
+from engine.observe.checks.collector import CheckContext
 
 HOUR_MS = 3_600_000
 ROOT_MOUNT = "20 1 8:1 / / rw,relatime - ext4 /dev/sda1 rw\n"

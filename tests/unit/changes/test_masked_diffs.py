@@ -9,14 +9,14 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.changes.diffs import MAX_DIFF_LINES, NOT_SHOWN, masked_diff, showable_lines
-from engine.changes.masking import mask_prose
-from engine.changes.observer import ContentFormat, Part, PartsReading
-from engine.changes.settings import ChangesConfig
-from engine.changes.store.change_log import ChangeLog, read_changes
-from engine.changes.store.stored_tracker import StoredTracker
 from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeKind
+from engine.observe.changes.diffs import MAX_DIFF_LINES, NOT_SHOWN, masked_diff, showable_lines
+from engine.observe.changes.masking import mask_prose
+from engine.observe.changes.observer import ContentFormat, Part, PartsReading
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.store.change_log import ChangeLog, read_changes
+from engine.observe.changes.store.stored_tracker import StoredTracker
 
 TEXT, VARIABLES = ContentFormat.TEXT, ContentFormat.VARIABLES
 NAMED = (

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.changes.read.host.packages import DebianPackages, PackageObserver
-from engine.checks.collector import CheckContext, ServiceTarget
+from engine.observe.changes.read.host.packages import DebianPackages, PackageObserver
+from engine.observe.checks.collector import CheckContext, ServiceTarget
 
 HISTORY = """
 Start-Date: 2026-01-05  06:12:01

@@ -3,10 +3,10 @@
 import hashlib
 import os
 
-from engine.changes.read.files import FileReader
-from engine.changes.read.host.programs import program_part
-from engine.changes.store import program_copies
-from engine.changes.store.program_copies import ProgramCopies
+from engine.observe.changes.read.files import FileReader
+from engine.observe.changes.read.host.programs import program_part
+from engine.observe.changes.store import program_copies
+from engine.observe.changes.store.program_copies import ProgramCopies
 
 
 def release(copies, program, content):

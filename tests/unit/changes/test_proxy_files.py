@@ -10,19 +10,19 @@ from typing import NamedTuple
 
 import pytest
 
-from engine.changes.host.launch import HostService
-from engine.changes.observer import PartsReading
-from engine.changes.read.host import proxies
-from engine.changes.read.host.observer import HostObserver
-from engine.changes.tracker import ChangeTracker
-from engine.checks.collector import CheckContext, ServiceTarget
 from engine.core.types import ChangeKind
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.host.launch import HostService
+from engine.observe.changes.observer import PartsReading
+from engine.observe.changes.read.host import proxies
+from engine.observe.changes.read.host.observer import HostObserver
+from engine.observe.changes.tracker import ChangeTracker
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
+from engine.observe.topology.proxy.files import ConfigFiles
+from engine.observe.topology.proxy.read import config_of_processes
 from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.validation import validate
-from engine.topology.proxy.files import ConfigFiles
-from engine.topology.proxy.read import config_of_processes
 from tests.programs import installed, require
 from tests.unit.changes.test_host_observer import Machine
 from tests.unit.checks.synthetic.servers import issue, presenting

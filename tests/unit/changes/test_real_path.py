@@ -2,7 +2,7 @@
 
 import os
 
-from engine.changes.read.files import real_path
+from engine.observe.changes.read.files import real_path
 
 
 def test_a_link_is_resolved(tmp_path):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.changes.model import Change
-from engine.changes.verdicts.deployments import ServiceMeter
 from engine.core.types import ChangeKind, ChangeObserved, ObjectRef
+from engine.observe.changes.model import Change
+from engine.observe.changes.verdicts.deployments import ServiceMeter
 
 
 @pytest.mark.parametrize(

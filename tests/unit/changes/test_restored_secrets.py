@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.changes.observer import ContentFormat
-from engine.changes.restored_secrets import restored_secrets
 from engine.core.types import ChangeKind
 from engine.integrations.kubernetes.changes.helm_releases import contents_of
+from engine.observe.changes.observer import ContentFormat
+from engine.observe.changes.restored_secrets import restored_secrets
 from tests.unit.changes.test_tracker import SERVICES, Machine, file, record
 
 ENV = "URL=redis://:plumtree@db:6379\nSESSION_SECRET=horse\nGIT_SHA=3e9da966a1b2\nMODE=a\n"

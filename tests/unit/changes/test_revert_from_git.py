@@ -9,11 +9,11 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.revert.forges import RevertError, forge_for
 from engine.cli import CommandError
-from engine.cli.change_revert import prepare_revert
+from engine.cli.change.revert import prepare_revert
+from engine.observe.changes.revert.forges import RevertError, forge_for
+from engine.outputs.summary.change_text import undo_advice
 from engine.stream.changes import ShownChange, ShownOwner
-from engine.summary.change_text import undo_advice
 
 URL = "https://github.com/acme/deploy.git"
 

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pg8000.native
 import pytest
 
-from engine.changes.read.schemas import SchemaObserver
-from engine.checks.collector import CheckContext, ServiceTarget
+from engine.observe.changes.read.schemas import SchemaObserver
+from engine.observe.checks.collector import CheckContext, ServiceTarget
 from tests.unit.checks.datastores import test_mysql
 from tests.unit.checks.datastores.servers import OWNER, postgres
 from tests.unit.checks.datastores.test_mysql import run, server, started  # noqa: F401 - Fixtures.
@@ -58,7 +58,7 @@ def test_postgres_shows_a_migration_only_when_it_commits_and_ignores_routine_wor
 def test_an_outage_makes_the_next_reading_due_sooner(monkeypatch):
     # Each reading seems to take 0.4 s, so one that finds nothing new is followed by 40 s of rest.
     clock = SimpleNamespace(monotonic_s=count(step=0.4).__next__)
-    monkeypatch.setattr("engine.changes.read.schemas.clock", clock)
+    monkeypatch.setattr("engine.observe.changes.read.schemas.clock", clock)
     with postgres() as (process, port):
         observer, services = (
             SchemaObserver({}, None),

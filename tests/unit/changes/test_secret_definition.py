@@ -6,12 +6,12 @@ import sys
 
 import pytest
 
-from engine.changes.restored_secrets import removes_credential, restored_secrets
-from engine.changes.undo_risks import WEAKER_PROTECTION, undo_risks
 from engine.core.clock import SystemClock
 from engine.core.redaction import MASK, redact, redact_example
 from engine.core.redaction.values import mask_unknown
-from engine.telemetry.log_commands import CommandLog
+from engine.observe.changes.restored_secrets import removes_credential, restored_secrets
+from engine.observe.changes.undo_risks import WEAKER_PROTECTION, undo_risks
+from engine.observe.telemetry.log_commands import CommandLog
 from tests.unit.changes.test_masked_diffs import NAMED, NAMED_VARIABLES, TEXT, VARIABLES, diff, part
 
 PASSWORDS = (

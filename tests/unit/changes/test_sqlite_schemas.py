@@ -8,8 +8,8 @@ from random import Random
 
 import pytest
 
-from engine.changes.host.sqlite_format import describe_schema
 from engine.core.types import ChangeKind
+from engine.observe.changes.host.sqlite_format import describe_schema
 from tests.unit.changes.test_host_observer import Machine
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The observer reads /proc.")

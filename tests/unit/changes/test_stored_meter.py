@@ -7,15 +7,20 @@ import threading
 from contextlib import ExitStack
 from pathlib import Path
 
-from engine.changes.meter import MeterInputs
-from engine.changes.model import Resource
-from engine.changes.store.readings import FILE_NAME, SAVE_INTERVAL_MS, StoredMeter, read_usage
-from engine.changes.verdicts.traffic import WHOLE, by_route
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.model import CheckedObject, CheckReport
-from engine.checks.traffic.findings import ALL_ROUTES
-from engine.checks.traffic.statistics import TrafficSummary
 from engine.core.types import ChangeVerdict
+from engine.observe.changes.meter import MeterInputs
+from engine.observe.changes.model import Resource
+from engine.observe.changes.store.readings import (
+    FILE_NAME,
+    SAVE_INTERVAL_MS,
+    StoredMeter,
+    read_usage,
+)
+from engine.observe.changes.verdicts.traffic import WHOLE, by_route
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.model import CheckedObject, CheckReport
+from engine.observe.checks.traffic.findings import ALL_ROUTES
+from engine.observe.checks.traffic.statistics import TrafficSummary
 from tests.unit.agents.checked_site import WEB
 from tests.unit.agents.deployed_site import Traffic
 from tests.unit.changes.test_verdict_rules import Machine

@@ -9,19 +9,19 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.history import MAX_CHANGES
-from engine.changes.model import Change
-from engine.changes.observer import Part, PartsReading
-from engine.changes.rate_limit import FREE_STREAK, STREAK_GAP_MS
-from engine.changes.read.files import digest_text
-from engine.changes.settings import MIN_SIZE_MB, ChangesConfig
-from engine.changes.store.private_store import FILE_NAME, PrivateStore
-from engine.changes.store.stored_tracker import StoredTracker
-from engine.changes.tracker import MAX_CHANGES_PER_READING
-from engine.checks.collector import ServiceTarget
-from engine.consensus.cluster.finding_refs import is_valid_object
 from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeInitiator, ChangeKind, ChangeObserved, Digest
+from engine.observe.changes.history import MAX_CHANGES
+from engine.observe.changes.model import Change
+from engine.observe.changes.observer import Part, PartsReading
+from engine.observe.changes.rate_limit import FREE_STREAK, STREAK_GAP_MS
+from engine.observe.changes.read.files import digest_text
+from engine.observe.changes.settings import MIN_SIZE_MB, ChangesConfig
+from engine.observe.changes.store.private_store import FILE_NAME, PrivateStore
+from engine.observe.changes.store.stored_tracker import StoredTracker
+from engine.observe.changes.tracker import MAX_CHANGES_PER_READING
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.fleet.finding_refs import is_valid_object
 from engine.server.data_dir.snapshot import files_to_back_up
 
 MINUTE_MS, HOUR_MS = 60_000, 3_600_000

@@ -6,15 +6,15 @@ from random import Random
 
 import pytest
 
-from engine.changes.model import Change, ChangeReadings, Resource
-from engine.changes.verdicts.blame import Judgement
-from engine.changes.verdicts.ids import Metric, Reason
-from engine.changes.verdicts.leaks import judge_leak
-from engine.changes.verdicts.meter import DeploymentMeter
-from engine.changes.verdicts.periods import Baseline, Course, Sample, course_of
-from engine.changes.verdicts.rules import AgentEvidence, judge
-from engine.checks.collector import CheckContext, ServiceTarget
 from engine.core.types import ChangeKind, ChangeObserved, ChangeVerdict, ObjectRef
+from engine.observe.changes.model import Change, ChangeReadings, Resource
+from engine.observe.changes.verdicts.blame import Judgement
+from engine.observe.changes.verdicts.ids import Metric, Reason
+from engine.observe.changes.verdicts.leaks import judge_leak
+from engine.observe.changes.verdicts.meter import DeploymentMeter
+from engine.observe.changes.verdicts.periods import Baseline, Course, Sample, course_of
+from engine.observe.changes.verdicts.rules import AgentEvidence, judge
+from engine.observe.checks.collector import CheckContext, ServiceTarget
 from tests.unit.agents.checked_site import BEGAN_MS, WEB
 from tests.unit.agents.deployed_site import (
     PAGE,

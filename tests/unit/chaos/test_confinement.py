@@ -8,12 +8,12 @@ import msgspec
 
 from chaos.fleet.release_directories import release_link, select_release
 from chaos.fleet.shop_settings import CONFINED
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.collectors import machine_collectors
-from engine.checks.host.collectors import host_collectors
 from engine.config.loader import EngineSettings
 from engine.core.paths import DataPaths
 from engine.integrations.supervisord.binding import Supervisord
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.collectors import machine_collectors
+from engine.observe.checks.host.collectors import host_collectors
 from engine.server.changes.change_service import machine_observers
 
 SETTINGS = msgspec.convert(tomllib.loads(CONFINED), EngineSettings)

@@ -15,12 +15,12 @@ from chaos.fleet.parameter_files import ShopParameterFiles
 from chaos.fleet.service_manager import ShopServiceManager
 from chaos.fleet.wiring import ReservedPorts, build_wiring
 from engine.config.services import toml
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import ForkServer
-from engine.platforms.custom_parameters import CustomParameter
-from engine.platforms.user_commands import capture_output
+from engine.observe.fleet.manifest import read_manifest
+from engine.observe.platforms.custom_parameters import CustomParameter
+from engine.observe.platforms.user_commands import capture_output
 from engine.remediation.resources.parameter_reader import read_parameter
 from tests.until import until
 

@@ -7,7 +7,7 @@ import pytest
 from chaos.fleet.rulebook import STEP_WAIT_MS, Rulebook, rollback_actions, should_page
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.core.types import ServiceName
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.bench.repairable_shop import (
     FaultLocation,
     RepairableShop,

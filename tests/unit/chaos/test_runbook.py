@@ -10,13 +10,13 @@ from chaos.fleet.runbook import (
     deepest_first,
 )
 from chaos.fleet.slo_evaluation import SECOND_NS, SloProbeSecond
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.types import InstanceId, RestartService, RollBack, ServiceName
+from engine.observe.fleet.manifest import (
     FleetStatus,
     ReleaseChange,
     ServiceStatus,
     read_manifest,
 )
-from engine.core.types import InstanceId, RestartService, RollBack, ServiceName
 
 SHOP = Path(__file__).parents[3] / "assets" / "fleets" / "shop.toml"
 NOW_MS = 10 * RECENT_MS

@@ -6,9 +6,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos.fleet.spans import MAX_WAITING, ShopSpanRecorder
-from engine.telemetry.adapters import otlp
-from engine.telemetry.adapters.otlp import OtlpSignal
-from engine.telemetry.records import TraceSpan
+from engine.observe.telemetry.adapters import otlp
+from engine.observe.telemetry.adapters.otlp import OtlpSignal
+from engine.observe.telemetry.records import TraceSpan
 
 NOW_NS = 1_800_000_000_000_000_000
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from chaos.cli.up import tour_exit_code
+from chaos.cli.demo import tour_exit_code
 from chaos.drill import tour
 from chaos.drill.active_marker import (
     Narration,

@@ -6,26 +6,26 @@ from functools import partial
 
 import pytest
 
-from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
-from engine.checks.datastores.settings import DatastoreConfig
-from engine.checks.host.read.dns import MAX_SERVICES, DnsCollector
-from engine.checks.mapping.coverage import site_gaps, unmapped_servers
-from engine.checks.model import CollectorStatus
-from engine.checks.printing import InspectionStatus, coverage_of, overall_status
-from engine.checks.runner import MAX_COLLECTORS, CheckScheduler
-from engine.checks.settings import ChecksConfig
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.coverage import unlogged_sites
-from engine.checks.traffic.formats import parse_common
-from engine.checks.traffic.read.files import AccessLogFiles, file_at
-from engine.checks.traffic.read.processes import web_server_of
-from engine.checks.traffic.settings import TrafficConfig
-from engine.checks.unmatched_settings import SettingsCollector
 from engine.core.clock import SystemClock
-from engine.topology.builder import MAX_SITES
-from engine.topology.proxy.model import ProxyConfig
-from engine.topology.proxy.read import config_of_processes
-from engine.topology.readings import Network
+from engine.observe.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.observe.checks.datastores.settings import DatastoreConfig
+from engine.observe.checks.host.read.dns import MAX_SERVICES, DnsCollector
+from engine.observe.checks.mapping.coverage import site_gaps, unmapped_servers
+from engine.observe.checks.model import CollectorStatus
+from engine.observe.checks.printing import InspectionStatus, coverage_of, overall_status
+from engine.observe.checks.runner import MAX_COLLECTORS, CheckScheduler
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.coverage import unlogged_sites
+from engine.observe.checks.traffic.formats import parse_common
+from engine.observe.checks.traffic.read.files import AccessLogFiles, file_at
+from engine.observe.checks.traffic.read.processes import web_server_of
+from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.checks.unmatched_settings import SettingsCollector
+from engine.observe.topology.builder import MAX_SITES
+from engine.observe.topology.proxy.model import ProxyConfig
+from engine.observe.topology.proxy.read import config_of_processes
+from engine.observe.topology.readings import Network
 from tests.programs import installed
 from tests.unit.topology.test_builder import build, local, reading, site
 from tests.unit.topology.test_proxy_config import MAIN, read
@@ -170,7 +170,7 @@ def test_settings_that_match_nothing_are_reported():
 
 
 def test_the_services_beyond_the_limit_of_the_dns_check_are_reported(monkeypatch):
-    monkeypatch.setattr("engine.checks.host.read.dns.called_hosts", lambda _: {})
+    monkeypatch.setattr("engine.observe.checks.host.read.dns.called_hosts", lambda _: {})
     services = (ServiceTarget(name=f"s{it}", pids=(os.getpid(),)) for it in range(MAX_SERVICES + 3))
     result = DnsCollector().collect(CheckContext(now_ms=1, services=tuple(services), once=True))
     [gap] = result.unavailable

@@ -1,14 +1,14 @@
 """The routes and the host's usage that check reports carry for UI clients."""
 
-from engine.checks.collector import CheckContext
-from engine.checks.host.read.disks import DiskCollector
-from engine.checks.host.read.resources import ResourceCollector
-from engine.checks.model import CheckReport
-from engine.checks.tracking import ReportBuilder
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
 from engine.core.codec import decode, encode
-from engine.incidents.views.service_details import service_details
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.host.read.disks import DiskCollector
+from engine.observe.checks.host.read.resources import ResourceCollector
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.tracking import ReportBuilder
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.settings import AccessLogConfig, TrafficConfig
+from engine.reports.incidents.views.service_details import service_details
 from engine.stream.state import Health, ServiceRow
 
 NOW_MS = 1_800_000_000_000

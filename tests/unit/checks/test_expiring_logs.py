@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.checks.host.cleanup import Category, ListedFile, choose_listings
-from engine.checks.host.disks import Filesystem, Mount
-from engine.checks.host.rotation import is_about_to_expire, parse_policies
+from engine.observe.checks.host.cleanup import Category, ListedFile, choose_listings
+from engine.observe.checks.host.disks import Filesystem, Mount
+from engine.observe.checks.host.rotation import is_about_to_expire, parse_policies
 
 
 @pytest.mark.parametrize(

@@ -8,11 +8,13 @@ import sys
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.datastores.sessions import Session
-from engine.checks.datastores.settings import StoreType
-from engine.checks.datastores.store import Store
-from engine.checks.host.disks import (
+from engine.integrations.nodejs.heap_limit import heap_limit_bytes
+from engine.integrations.redis.findings import RedisHistory, RedisInfo, RedisReading
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.datastores.sessions import Session
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.host.disks import (
     FULL,
     DiskEvaluator,
     Filesystem,
@@ -23,15 +25,13 @@ from engine.checks.host.disks import (
     with_files,
     with_new_files,
 )
-from engine.checks.host.forecast import Forecaster
-from engine.checks.host.leaks import LeakTracker, LimitUsage
-from engine.checks.host.memory import MemoryReading, ServiceMemory
-from engine.checks.host.read.disks import DiskCollector
-from engine.checks.host.read.large_files import LargeFileFinder
-from engine.checks.host.read.limits import LimitReader
-from engine.checks.model import FindingSeverity
-from engine.integrations.nodejs.heap_limit import heap_limit_bytes
-from engine.integrations.redis.findings import RedisHistory, RedisInfo, RedisReading
+from engine.observe.checks.host.forecast import Forecaster
+from engine.observe.checks.host.leaks import LeakTracker, LimitUsage
+from engine.observe.checks.host.memory import MemoryReading, ServiceMemory
+from engine.observe.checks.host.read.disks import DiskCollector
+from engine.observe.checks.host.read.large_files import LargeFileFinder
+from engine.observe.checks.host.read.limits import LimitReader
+from engine.observe.checks.model import FindingSeverity
 from tests.replayed import replayed
 
 LIMIT, HOUR, DAY = 1_000_000, 3_600, 86_400

@@ -6,33 +6,39 @@ import sys
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.host.clock import ClockEvaluator, ClockReading
-from engine.checks.host.collectors import host_collectors
-from engine.checks.host.disks import DiskEvaluator, Filesystem, Mount, parse_mounts, with_files
-from engine.checks.host.dns import DnsEvaluator, NameLookup, called_hosts
-from engine.checks.host.lasting import LastingFindings
-from engine.checks.host.load import LoadReading, Pressure, ServiceLoad, load_findings
-from engine.checks.host.memory import (
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.host.clock import ClockEvaluator, ClockReading
+from engine.observe.checks.host.collectors import host_collectors
+from engine.observe.checks.host.disks import (
+    DiskEvaluator,
+    Filesystem,
+    Mount,
+    parse_mounts,
+    with_files,
+)
+from engine.observe.checks.host.dns import DnsEvaluator, NameLookup, called_hosts
+from engine.observe.checks.host.lasting import LastingFindings
+from engine.observe.checks.host.load import LoadReading, Pressure, ServiceLoad, load_findings
+from engine.observe.checks.host.memory import (
     MemoryReading,
     OomKillTracker,
     ServiceMemory,
     memory_findings,
     reclaimable_zfs_cache,
 )
-from engine.checks.host.processes import ProgramUsage, by_program
-from engine.checks.host.read import cgroups, proc, tables
-from engine.checks.host.read.cgroups import read_cpu_quota, read_memory
-from engine.checks.host.read.disks import DiskCollector
-from engine.checks.host.read.dns import resolve_inside
-from engine.checks.host.read.large_files import LargeFileFinder
-from engine.checks.host.read.resources import ResourceCollector
-from engine.checks.host.read.scheduling import Rates, read_programs
-from engine.checks.host.read.tables import TableCollector
-from engine.checks.host.tables import busiest_destination
-from engine.checks.model import FindingSeverity
-from engine.checks.registry import CHECKS
-from engine.host import files as host_files
+from engine.observe.checks.host.processes import ProgramUsage, by_program
+from engine.observe.checks.host.read import cgroups, proc, tables
+from engine.observe.checks.host.read.cgroups import read_cpu_quota, read_memory
+from engine.observe.checks.host.read.disks import DiskCollector
+from engine.observe.checks.host.read.dns import resolve_inside
+from engine.observe.checks.host.read.large_files import LargeFileFinder
+from engine.observe.checks.host.read.resources import ResourceCollector
+from engine.observe.checks.host.read.scheduling import Rates, read_programs
+from engine.observe.checks.host.read.tables import TableCollector
+from engine.observe.checks.host.tables import busiest_destination
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.registry import CHECKS
+from engine.observe.host import files as host_files
 from tests.replayed import replayed
 
 INFO, WARNING, CRITICAL = FindingSeverity
@@ -352,7 +358,9 @@ def test_a_single_run_of_the_host_checks_is_replayed(tmp_path, monkeypatch):
     os.utime(old, (1, 1))
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=tmp_path, env={}) as child:
         # Other processes of this machine may write larger files on the real filesystem.
-        monkeypatch.setattr("engine.checks.host.read.large_files.all_pids", lambda: [child.pid])
+        monkeypatch.setattr(
+            "engine.observe.checks.host.read.large_files.all_pids", lambda: [child.pid]
+        )
         services = (ServiceTarget(name="db", pids=(child.pid,)),)
         context = CheckContext(now_ms=10**10, services=services, deep=True, once=True)
         results = replayed(
@@ -390,7 +398,7 @@ def test_the_zfs_cache_counts_as_available_memory(monkeypatch):
         host_files.read_text,
     )
     monkeypatch.setattr(host_files, "read_text", lambda it, *_: files.get(it) or read(it))
-    monkeypatch.setattr("engine.checks.host.read.resources.ONCE_SAMPLE_S", 0)
+    monkeypatch.setattr("engine.observe.checks.host.read.resources.ONCE_SAMPLE_S", 0)
 
     def is_low():
         result = ResourceCollector().collect(CheckContext(now_ms=1, once=True))

@@ -5,14 +5,14 @@ from collections.abc import Callable
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
-from engine.checks.datastores.sessions import Session
-from engine.checks.datastores.settings import StoreType
-from engine.checks.datastores.store import Store
-from engine.checks.host.leaks import LeakTracker, LimitUsage
-from engine.checks.host.postponed import PostponedLeaks
-from engine.checks.host.read import tables
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.datastores.connections import ConnectionHistory, ConnectionUsage
+from engine.observe.checks.datastores.sessions import Session
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.host.leaks import LeakTracker, LimitUsage
+from engine.observe.checks.host.postponed import PostponedLeaks
+from engine.observe.checks.host.read import tables
 
 LIMIT = 2_000
 Curve = Callable[[int], float]

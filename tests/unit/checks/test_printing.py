@@ -2,14 +2,14 @@ import json
 
 import pytest
 
-from engine.checks.model import (
+from engine.observe.checks.model import (
     CheckedObject,
     CheckFinding,
     CheckReport,
     CollectorStatus,
     FindingSeverity,
 )
-from engine.checks.printing import overall_status, report_data, report_lines
+from engine.observe.checks.printing import overall_status, report_data, report_lines
 from main import main
 
 RAN = CollectorStatus(name="disks", checks=("disk.full",), ran_ms=1)

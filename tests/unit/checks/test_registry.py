@@ -1,5 +1,5 @@
-from engine.checks.registry import CHECKS, GROUPS
-from engine.telemetry.known_causes import CAUSES
+from engine.observe.checks.registry import CHECKS, GROUPS
+from engine.observe.telemetry.known_causes import CAUSES
 from tests.hygiene.checks_reference import PAGE, page
 
 

@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
-from engine.checks.host.read.rotation import read_policies
-from engine.checks.host.rotation import expiring_copy_of
+from engine.observe.checks.host.read.rotation import read_policies
+from engine.observe.checks.host.rotation import expiring_copy_of
 
 SUFFIXES = (
     ".0",

@@ -5,21 +5,26 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import (
+from engine.core.clock import SystemClock
+from engine.core.redaction import redact_example
+from engine.observe.checks.collector import (
     CheckContext,
     CheckUnavailableError,
     Collector,
     CollectorResult,
     ServiceTarget,
 )
-from engine.checks.host.read import dns
-from engine.checks.model import CheckedObject, CheckFinding, CollectorStatus, FindingSeverity
-from engine.checks.runner import CheckScheduler
-from engine.checks.tracking import ReportBuilder
-from engine.core.clock import SystemClock
-from engine.core.redaction import redact_example
+from engine.observe.checks.host.read import dns
+from engine.observe.checks.model import (
+    CheckedObject,
+    CheckFinding,
+    CollectorStatus,
+    FindingSeverity,
+)
+from engine.observe.checks.runner import CheckScheduler
+from engine.observe.checks.tracking import ReportBuilder
+from engine.observe.telemetry.source_register import SourceRegister
 from engine.server.delivery.check_socket import follow_checks, serve_check_socket
-from engine.telemetry.source_register import SourceRegister
 
 
 def finding(name="/", severity=FindingSeverity.CRITICAL, **more):

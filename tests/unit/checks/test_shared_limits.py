@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.checks.collector import CheckContext
-from engine.checks.host.read import cgroups, tables
-from engine.checks.host.tables import table_findings
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.host.read import cgroups, tables
+from engine.observe.checks.host.tables import table_findings
 
 
 @pytest.mark.parametrize(("worker_tasks", "blamed"), [(97, "worker"), (5, "")])

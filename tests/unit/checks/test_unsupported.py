@@ -2,11 +2,16 @@
 
 from itertools import count
 
-from engine.checks.collector import CheckContext
-from engine.checks.host.read import resources
-from engine.checks.model import CheckReport, FindingSeverity
-from engine.checks.printing import InspectionStatus, overall_status, report_data, report_lines
-from engine.host import files as host_files
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.host.read import resources
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.checks.printing import (
+    InspectionStatus,
+    overall_status,
+    report_data,
+    report_lines,
+)
+from engine.observe.host import files as host_files
 
 
 def collect_without_pressure(monkeypatch, faults_per_reading):

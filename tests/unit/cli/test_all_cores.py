@@ -8,7 +8,7 @@ from asyncio.subprocess import DEVNULL
 from collections.abc import Iterator
 from pathlib import Path
 
-from engine.cli.parallel import parallel_map
+from engine.cli.common.parallel import parallel_map
 from tests.processes import alive, descendants
 from tests.until import until
 

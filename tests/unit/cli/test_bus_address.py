@@ -5,13 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import CommandError, engine
-from engine.cli.component import (
+from engine.cli import CommandError
+from engine.cli.common.component import (
     add_distributed_arguments,
     add_required_data_dir,
     bus_servers,
     paths_of,
 )
+from engine.cli.serve import engine
 
 
 def parsed(*words: str) -> argparse.Namespace:

@@ -9,9 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 import main
-from engine.changes.model import JudgedChange
-from engine.changes.observer import ChangeOwner
-from engine.cli import change_client, component
+from engine.cli.common import change_client, component
 from engine.core.types import (
     AutomationFrozen,
     ChangeDeclared,
@@ -19,6 +17,8 @@ from engine.core.types import (
     ChangeVerdict,
     RevertRequested,
 )
+from engine.observe.changes.model import JudgedChange
+from engine.observe.changes.observer import ChangeOwner
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.stream.remote_queries import remote_query_error
 from tests.cluster_harness import OTHER_OPERATOR

@@ -9,10 +9,10 @@ from types import ModuleType
 import pytest
 
 import main
-from engine.assistant.ask import flow
 from engine.cli import CommandError
-from engine.cli.doctor import format_finding
-from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.cli.common.finding import DoctorFinding, DoctorStatus
+from engine.cli.doctor.command import format_finding
+from engine.reports.assistant.ask import flow
 
 
 def install_command(monkeypatch: pytest.MonkeyPatch, failure: BaseException | None) -> None:

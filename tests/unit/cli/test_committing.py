@@ -5,13 +5,15 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import CommandError, policy, submit
-from engine.cli.operator_client import OperatorClient
-from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
-from engine.cli.trust import _trust
-from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR
+from engine.cli import CommandError
+from engine.cli.common import submit
+from engine.cli.common.operator_client import OperatorClient
+from engine.cli.common.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.cli.policy import command as policy
+from engine.cli.policy.trust import _trust
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.types import CommandId, OperatorRole, Policy, PolicyChanged
+from engine.observe.fleet.manifest import EVERY_REPAIR
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.stream.commands import Operator
 from tests.cluster_harness import COMMUNICATION, OPERATOR

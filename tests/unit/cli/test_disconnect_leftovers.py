@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.cli.instance_config import data_dir_for
+from engine.cli.common.instance_config import data_dir_for
 from engine.core.paths import DataPaths
-from engine.incidents.postmortem.index import index_of
-from engine.incidents.runbooks.keyword_search import open_runbook_search
+from engine.reports.incidents.postmortem.index import index_of
+from engine.reports.incidents.runbooks.keyword_search import open_runbook_search
 from engine.stream.local_instances import register
 
 

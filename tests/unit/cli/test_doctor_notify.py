@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_notify import examine_notify, unusable_secret
-from engine.cli.finding import DoctorStatus
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.notify import examine_notify, unusable_secret
 from engine.consensus.cluster.policy import EscalationConfig
-from engine.notify.settings import NotifyConfig
+from engine.outputs.notify.settings import NotifyConfig
 
 
 @pytest.fixture

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import doctor_instance
-from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.cli.common.finding import DoctorFinding, DoctorStatus
+from engine.cli.doctor import instance as doctor_instance
 from engine.stream.state import Health, IncidentRow, LinkRow, ScreenState
 
 PROBE = LinkRow("users", "caddy", 0, 0, 0, health=Health.OK, note="found well")

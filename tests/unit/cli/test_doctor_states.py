@@ -2,12 +2,12 @@
 
 import pytest
 
-from engine.cli import doctor_settings
-from engine.cli.finding import DoctorStatus
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor import settings as doctor_settings
 from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.supervisord.binding import Supervisord
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 
 
 @pytest.mark.parametrize(

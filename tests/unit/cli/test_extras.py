@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import CommandError, extras
-from engine.cli.extras import ensure, install_command, installer, missing
+from engine.cli import CommandError
+from engine.cli.common import extras
+from engine.cli.common.extras import ensure, install_command, installer, missing
 
 
 @pytest.fixture

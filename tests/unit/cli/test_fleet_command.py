@@ -7,8 +7,8 @@ import pytest
 import main
 from engine.config.loader import prepare, read_settings
 from engine.core.paths import DataPaths
-from engine.telemetry.ignored_services import read_ignored_services
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.ignored_services import read_ignored_services
+from engine.observe.telemetry.service_names import ServiceNames
 
 SETTINGS = """\
 name = "shop"           # mine

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from engine.cli import CommandError
-from engine.cli.accept_invitation import accept
+from engine.cli.access.accept_invitation import accept
 from main import make_parser
 from tests.unit.server.nodes.instance import Instance
 

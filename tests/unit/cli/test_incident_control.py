@@ -5,17 +5,19 @@ from collections.abc import Callable
 
 import pytest
 
-from engine.cli import CommandError, incident_action, incident_control
-from engine.cli.incident_client import IncidentClient
-from engine.cli.service_argument import entry_for
-from engine.cli.submit import OperationFactory
+from engine.cli import CommandError
+from engine.cli.common.service_argument import entry_for
+from engine.cli.common.submit import OperationFactory
+from engine.cli.incident import action as incident_action
+from engine.cli.incident import control as incident_control
+from engine.cli.incident.client import IncidentClient
 from engine.consensus.cluster.operator_requests import IncidentStatusRequest
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ManualResolution, OutcomeKind
-from engine.incidents.control_status import ControlStatus, control_status
-from engine.incidents.postmortem.listing import row_of
-from engine.incidents.views.situation import troubles
-from engine.notify.engine_status import NotificationStage, OpenProblem
+from engine.outputs.notify.engine_status import NotificationStage, OpenProblem
+from engine.reports.incidents.control_status import ControlStatus, control_status
+from engine.reports.incidents.postmortem.listing import row_of
+from engine.reports.incidents.views.situation import troubles
 from tests.cluster_harness import OPERATOR
 from tests.unit.agents.checked_site import DB, LOCK, WEB, Site
 

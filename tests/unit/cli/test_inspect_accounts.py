@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.inspect import find_credentials_dir
-from engine.cli.instance_config import data_dir_for
+from engine.cli.common.instance_config import data_dir_for
+from engine.cli.inspect.command import find_credentials_dir
 from engine.core.paths import DataPaths
 
 

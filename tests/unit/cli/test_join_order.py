@@ -10,17 +10,19 @@ import pytest
 from msgspec.structs import replace
 
 import main
-from engine.checks.model import CheckedObject
-from engine.cli import change, component, mute
-from engine.cli.trust import format_trust
+from engine.cli import mute
+from engine.cli.change import history as change
+from engine.cli.common import component
+from engine.cli.policy.trust import format_trust
+from engine.observe.checks.model import CheckedObject
+from engine.observe.topology.health import Availability
+from engine.observe.walk.model import Cause, Step, StepResult, Walk
+from engine.outputs.summary.names import labelled_finding
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.server.nodes.fleet_queries import FleetQueries
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.queries import Diagnostics, WalkQuery
 from engine.stream.state import Health, MuteRow, MuteTargetRow, ScreenState, ServiceRow
-from engine.summary.names import labelled_finding
-from engine.topology.health import Availability
-from engine.walk.model import Cause, Step, StepResult, Walk
 from tests import cluster_harness
 from tests.example_changes import UNHEALTHY, store
 from tests.example_changes import entry as logged_change

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 import structlog
 
-from engine.cli import extras
+from engine.cli.common import extras
 from engine.core.process.logging_setup import log_plain_text, log_to_stderr
 
 

@@ -8,8 +8,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.cli import CommandError, accept_invitation
-from engine.cli.accept_invitation import accept, forget
+from engine.cli import CommandError
+from engine.cli.access import accept_invitation
+from engine.cli.access.accept_invitation import accept, forget
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, decode

@@ -6,10 +6,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import CommandError, operator
-from engine.cli.engine_selection import select_engine
-from engine.cli.operator_client import OperatorClient
-from engine.cli.submit import fetch_config_status
+from engine.cli import CommandError
+from engine.cli.access import command as operator
+from engine.cli.common.engine_selection import select_engine
+from engine.cli.common.operator_client import OperatorClient
+from engine.cli.common.submit import fetch_config_status
 from engine.consensus.cluster.catalogues import SECOND
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.codec import encode

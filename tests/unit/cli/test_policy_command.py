@@ -7,7 +7,7 @@ import pytest
 
 import main
 from engine.cli import CommandError
-from engine.cli.policy import (
+from engine.cli.policy.command import (
     PolicyChangeRequest,
     _confirm_looser_defaults,
     _omitted_risks,

@@ -4,7 +4,8 @@ import os
 
 import pytest
 
-from engine.cli import install, leftovers
+from engine.cli.install import leftovers
+from engine.cli.install import service as install
 from engine.core.io.toml_files import make_private, replace_toml
 from engine.core.paths import DataPaths
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.process_view import ProcessView
+from engine.cli.common.process_view import ProcessView
 
 CONFINED = "import os, sys; os.chroot(sys.argv[1]); print(flush=True); sys.stdin.read()"
 

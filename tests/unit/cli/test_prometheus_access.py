@@ -6,12 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import CommandError, connect
-from engine.cli.doctor_settings import examine_settings
-from engine.cli.finding import DoctorStatus
+from engine.cli import CommandError
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.connect import command as connect
+from engine.cli.doctor.settings import examine_settings
 from engine.config.discovery import scan
 from engine.config.loader import read_settings
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.platforms.discovered import DiscoveredService
 from tests.unit.incidents.backtest.prometheus_double import Double, listening
 
 LOGIN = "Basic YW5hOm9wZW4tc2VzYW1l"

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from engine.cli.prompts import TerminalPrompter
+from engine.cli.common.prompts import TerminalPrompter
 
 
 class Terminal:

@@ -20,17 +20,17 @@ import incident_commander as api
 from engine.core.clock import SystemClock
 from engine.core.net.token import load_or_create_token
 from engine.core.paths import DataPaths
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.sections import certificate_file
 from engine.integrations.command import read as command_read
 from engine.integrations.command.binding import CommandBinding
-from engine.notify.channel import DeliveryError, Notification
-from engine.notify.channels.command import CommandChannel
-from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import NotificationStage
-from engine.notify.message import NotificationMessage
-from engine.platforms import user_commands
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms import user_commands
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.outputs.notify.channel import DeliveryError, Notification
+from engine.outputs.notify.channels.command import CommandChannel
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.engine_status import NotificationStage
+from engine.outputs.notify.message import NotificationMessage
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.sections import certificate_file
 from engine.stream.hub import Hub
 from engine.stream.state import Health, ScreenState, ServiceRow, TimelineEntry
 from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand

@@ -5,8 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from engine.cli import change_record, mute, pause
-from engine.cli.service_argument import service_argument
+from engine.cli import mute
+from engine.cli.change import record as change_record
+from engine.cli.common.service_argument import service_argument
+from engine.cli.maintenance import start as pause
 from engine.config.services import take_fleet
 
 

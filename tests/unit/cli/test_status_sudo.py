@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from engine.cli.status import _with_sudo
+from engine.cli.status.command import _with_sudo
 from engine.core.installation import COMMAND
 
 

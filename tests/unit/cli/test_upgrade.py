@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import CommandError, upgrade
+from engine.cli import CommandError
+from engine.cli.admin import upgrade
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.cluster.node_status import NodeInfo
 from engine.core.codec import encode

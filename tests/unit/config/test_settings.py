@@ -12,12 +12,12 @@ from engine.config.loader import (
     settings_of,
     with_bindings,
 )
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.policy import read_rules
 from engine.core.aws.bindings import EcsService
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.integrations.supervisord.binding import Supervisord
+from engine.observe.fleet.manifest import read_manifest
 
 FLEET = """
 name = "tiny"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.settings_reload import has_live_changes, reload_settings
+from engine.cli.common.settings_reload import has_live_changes, reload_settings
 from engine.config import reload
 from engine.config.loader import prepare, read_settings, settings_of
 from engine.config.reload import watch_settings

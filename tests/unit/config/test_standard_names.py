@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import rewrite_names
-from engine.cli.doctor_settings import examine_settings
-from engine.cli.finding import DoctorStatus
+from engine.cli.admin import rewrite_names
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.settings import examine_settings
 from engine.config.discovery.settings_text import services_text
 from engine.config.loader import binding_digests, read_policy, read_settings
 from engine.config.services import read_fleet
@@ -17,8 +17,8 @@ from engine.integrations.docker.binding import Compose
 from engine.llm.settings import read_llm_config
 from engine.migrations.settings import read_aliased_toml
 from engine.migrations.settings_text import with_current_names
-from engine.notify.settings import read_notify_config
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.platforms.discovered import DiscoveredService
+from engine.outputs.notify.settings import read_notify_config
 from engine.server.agent.agent_replacement import MAIN
 
 SETTINGS = """\

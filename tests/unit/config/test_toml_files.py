@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from engine.config.loader import read_settings
-from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import MAX_BYTES, MAX_DOTS, MAX_PARTS, parse_toml, read_toml
+from engine.observe.fleet.manifest import MAX_SERVICES
 from tests.parser_limits import assert_held_at_its_limit
 
 TEXT = 'name = "Zahlungen für Käufer"\r\n[service]\r\nport = 8080\r\n'

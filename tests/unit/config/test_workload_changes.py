@@ -22,7 +22,6 @@ from engine.config.workload_changes import (
     key_of,
 )
 from engine.consensus.cluster.fleet_changes import merge_discovered_services
-from engine.consensus.cluster.fleet_manifest import decode_fleet, read_manifest
 from engine.consensus.cluster.watched_workloads import (
     WorkloadAmendments,
     objection_to_report,
@@ -33,7 +32,8 @@ from engine.core.types import Policy
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.candidates import candidates_in
 from engine.integrations.kubernetes.inventory import services
-from engine.platforms.discovery_options import KubeContext
+from engine.observe.fleet.manifest import decode_fleet, read_manifest
+from engine.observe.platforms.discovery_options import KubeContext
 
 LISTED = """
 [[service]]

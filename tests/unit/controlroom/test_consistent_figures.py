@@ -10,7 +10,8 @@ from controlroom.console.draw.overview import host_lines, service_lines
 from controlroom.console.draw.timeline import short_timeline_lines
 from controlroom.shared.incidents import DisplayedIncident
 from controlroom.window.captions import _idle
-from engine.incidents.views.probe import ProbeHistory
+from engine.outputs.web.incident_page import PageExtras, incident_page, view_of_row
+from engine.reports.incidents.views.probe import ProbeHistory
 from engine.stream.labels import required_votes
 from engine.stream.state import (
     NO_DATA,
@@ -27,7 +28,6 @@ from engine.stream.state import (
     TimelineEntry,
     TrendRow,
 )
-from engine.web.incident_page import PageExtras, incident_page, view_of_row
 from tests.cluster_harness import MANIFEST
 from tests.console.briefed_states import quiet, waiting
 

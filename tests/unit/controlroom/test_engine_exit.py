@@ -9,7 +9,7 @@ import pytest
 
 from controlroom.cli.console import run_until_exit
 from controlroom.console.app import ConsoleApp
-from engine.cli.launch import _how_it_ended
+from engine.cli.install.launch import _how_it_ended
 from engine.core.paths import DataPaths
 from engine.stream.local_instances import EngineLocator
 

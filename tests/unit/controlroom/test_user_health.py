@@ -12,14 +12,14 @@ from controlroom.shared.store import ScreenStore
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.cards import CardText, incident_card
 from engine.core.types import AgentId, AgentProbeReport, ServiceName
-from engine.incidents.views import Projection
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import USERS, LinkObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.source_register import SourceRegister
+from engine.reports.incidents.views import Projection
 from engine.stream.connection import Connected, StateReceived
 from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.wire import StateSnapshot
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import USERS, LinkObservation
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.telemetry.source_register import SourceRegister
 from tests.cluster_harness import AGENTS, MANIFEST, ClusterHarness
 
 NOW_MS = 1_800_000_000_000

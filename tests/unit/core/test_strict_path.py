@@ -5,10 +5,10 @@ from contextlib import contextmanager
 
 import pytest
 
-from engine.cli import install
+from engine.cli.install import service as install
 from engine.core.io.strict_path import StrictPath
 from engine.core.paths import DataPaths
-from engine.incidents.postmortem.history import ledger_at
+from engine.reports.incidents.postmortem.history import ledger_at
 
 NOBODY = 65_534
 

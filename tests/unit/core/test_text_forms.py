@@ -2,15 +2,15 @@
 
 import pytest
 
-from engine.checks.traffic.saturation import rule_detail, rules_in
 from engine.core import exit_codes
 from engine.core.exit_codes import ProcessExit, code_text, exit_in, signal_text
 from engine.core.rejections import Rejection, is_rejection
 from engine.core.text_forms import has_instance_label, instance_label
+from engine.observe.checks.traffic.saturation import rule_detail, rules_in
+from engine.outputs.summary.findings import as_past
 from engine.remediation.actuator.socket_reply import format_refusal, refusal_reason
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.listed_operations import ListedOperation, operation_in
-from engine.summary.findings import as_past
 
 
 def test_every_exit_is_read_back():

@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from engine.agents.diagnosis.citations import citation_of
 from engine.core.codec import encode
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import (
@@ -14,8 +15,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis.citations import citation_of
-from engine.summary.builder import describe_hypothesis
+from engine.outputs.summary.builder import describe_hypothesis
 
 EVENTS = SignalId("db", SignalKind.EVENTS)
 CITED = HypothesisEvidence(

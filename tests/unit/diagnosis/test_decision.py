@@ -6,11 +6,20 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.verdicts.blame import Standing, Suspicion, change_evidence, cited_change
-from engine.changes.verdicts.rules import Judgement
-from engine.checks.model import CheckedObject, WalkedCause
-from engine.checks.registry import CHECKS
-from engine.checks.sites.walk_causes import WALK_CAUSES
+from engine.agents.diagnosis import timing
+from engine.agents.diagnosis.decision import decide
+from engine.agents.diagnosis.direct_causes import Outage
+from engine.agents.diagnosis.hypotheses import hypotheses_of
+from engine.agents.diagnosis.incident_evidence import (
+    Evidence,
+    OwnRanking,
+    ServiceEvidence,
+    SuspectEvidence,
+)
+from engine.agents.diagnosis.model import WAIT_TEXTS, Mechanism, Strength, WaitReason
+from engine.agents.diagnosis.records import candidate_records
+from engine.agents.diagnosis.revision import is_new_cause
+from engine.agents.diagnosis.rules import RULES
 from engine.consensus.state_machine.cause_status import CauseStatus, IncidentCause
 from engine.core.types import (
     CauseIdentified,
@@ -25,21 +34,12 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.diagnosis import timing
-from engine.diagnosis.decision import decide
-from engine.diagnosis.direct_causes import Outage
-from engine.diagnosis.hypotheses import hypotheses_of
-from engine.diagnosis.incident_evidence import (
-    Evidence,
-    OwnRanking,
-    ServiceEvidence,
-    SuspectEvidence,
-)
-from engine.diagnosis.model import WAIT_TEXTS, Mechanism, Strength, WaitReason
-from engine.diagnosis.records import candidate_records
-from engine.diagnosis.revision import is_new_cause
-from engine.diagnosis.rules import RULES
-from engine.telemetry.check_results import TrackedFinding
+from engine.observe.changes.verdicts.blame import Standing, Suspicion, change_evidence, cited_change
+from engine.observe.changes.verdicts.rules import Judgement
+from engine.observe.checks.model import CheckedObject, WalkedCause
+from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.sites.walk_causes import WALK_CAUSES
+from engine.observe.telemetry.check_results import TrackedFinding
 from tests.unit.agents.checked_site import DB, FLEET, PROXY, REDIS, WEB
 
 NOW = 1_000_000

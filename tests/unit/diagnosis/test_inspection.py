@@ -4,15 +4,15 @@ import json
 
 from msgspec.structs import replace
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
-from engine.diagnosis.inspection import decide_inspection
-from engine.diagnosis.model import Strength
-from engine.summary.inspection import cause_lines, causes_data
-from engine.topology.health import Availability
-from engine.topology.model import Connection, Route, Site, SystemMap
-from engine.topology.proxy.model import RouteKind
-from engine.walk.model import Cause, Step, StepResult, Walk
+from engine.agents.diagnosis.inspection import decide_inspection
+from engine.agents.diagnosis.model import Strength
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
+from engine.observe.topology.health import Availability
+from engine.observe.topology.model import Connection, Route, Site, SystemMap
+from engine.observe.topology.proxy.model import RouteKind
+from engine.observe.walk.model import Cause, Step, StepResult, Walk
+from engine.outputs.summary.inspection import cause_lines, causes_data
 
 MAP = SystemMap(
     sites=tuple(

@@ -128,7 +128,7 @@ def test_every_part_of_the_diagnosis_code_can_be_removed() -> None:
     from lab.evaluation.ablation import parts
 
     for module in (
-        "engine/analysis/diagnosis/diffs.py",
+        "engine/agents/analysis/diagnosis/diffs.py",
         "engine/integrations/kubernetes/diagnosis/messages.py",
     ):
         source = (ablation.ROOT / module).read_text()

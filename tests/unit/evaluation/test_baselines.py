@@ -1,8 +1,8 @@
 """The baselines that need no metrics: the alerted service, and increased error logs."""
 
-from engine.telemetry.context import ExternalPage
-from engine.telemetry.history import History
-from engine.telemetry.records import LogRecord
+from engine.observe.telemetry.context import ExternalPage
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.records import LogRecord
 from lab.evaluation.baselines.events import alert_service, spans_and_logs, spans_and_warnings
 from lab.evaluation.method_types import DiagnosisQuery
 

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.analysis.diagnosis.merging import merge_rankings
-from engine.telemetry.recording import TelemetryRecording, read
-from engine.telemetry.records import LogRecord, MetricPoint
+from engine.agents.analysis.diagnosis.merging import merge_rankings
+from engine.observe.telemetry.recording import TelemetryRecording, read
+from engine.observe.telemetry.records import LogRecord, MetricPoint
 from lab.evaluation.degraded_agents import worst_case_opinion
 from lab.evaluation.methods import METHODS
 from lab.evaluation.replay import play

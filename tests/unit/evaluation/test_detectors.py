@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.telemetry.context import MetricLimit
-from engine.telemetry.recording import TelemetryRecording
-from engine.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.context import MetricLimit
+from engine.observe.telemetry.recording import TelemetryRecording
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
 from lab.evaluation.anomalies import AnomalyReporter
 from lab.evaluation.baselines.detectors import EwmaZ, PredictLinear
 from lab.evaluation.ground_truth import GroundTruth, LabeledRecording, ReportedAlarm, ReportedResult

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Objective
-from engine.telemetry.recording import TelemetryRecording
-from engine.telemetry.records import TraceSpan
+from engine.observe.fleet.manifest import EXTERNAL_CALLER, Objective
+from engine.observe.telemetry.recording import TelemetryRecording
+from engine.observe.telemetry.records import TraceSpan
 from lab.evaluation.method_types import ReplayAlarm, ReplayForecast
 from lab.evaluation.own_detector import BURNING, MAX_ENTRY_SERVICES, ErrorBudgetTracker, OwnDetector
 

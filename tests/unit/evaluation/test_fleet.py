@@ -8,21 +8,21 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from engine.agents.detect.detection import anomalies, incident_subject
-from engine.diagnosis.service_ranking import rank
-from engine.telemetry import recording
-from engine.telemetry.buffer import TelemetryBuffer, buffer_time_range
-from engine.telemetry.observations_to_records import records_of
-from engine.telemetry.recorder import export_recording
-from engine.telemetry.records import LogRecord, MetricPoint
-from engine.telemetry.records_to_observations import RecordsToObservations
-from engine.telemetry.samples import (
+from engine.agents.diagnosis.service_ranking import rank
+from engine.agents.planning.detect.detection import anomalies, incident_subject
+from engine.observe.telemetry import recording
+from engine.observe.telemetry.buffer import TelemetryBuffer, buffer_time_range
+from engine.observe.telemetry.observations_to_records import records_of
+from engine.observe.telemetry.recorder import export_recording
+from engine.observe.telemetry.records import LogRecord, MetricPoint
+from engine.observe.telemetry.records_to_observations import RecordsToObservations
+from engine.observe.telemetry.samples import (
     HealthObservation,
     LinkObservation,
     MissedScrape,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from lab.evaluation import replay
 from lab.evaluation.methods import OWN
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from engine.telemetry.recording import read
+from engine.observe.telemetry.recording import read
 from lab.evaluation.methods import METHODS
 from lab.evaluation.replay import EvaluationResultLine, play
 

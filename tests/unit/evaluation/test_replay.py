@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from engine.telemetry.history import History
-from engine.telemetry.recording import RecordedItem, known_at_s, read
-from engine.telemetry.records import MetricPoint
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import RecordedItem, known_at_s, read
+from engine.observe.telemetry.records import MetricPoint
 from lab.evaluation.method_types import (
     DiagnosisAnswer,
     DiagnosisQuery,

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.telemetry.context import MetricLimit
-from engine.telemetry.recording import TelemetryRecording
+from engine.observe.telemetry.context import MetricLimit
+from engine.observe.telemetry.recording import TelemetryRecording
 from lab.evaluation.ground_truth import (
     GroundTruth,
     LabeledRecording,

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from engine.host import as_user, thread_user
-from engine.host.access import has_access
-from engine.host.as_user import holds_for, may_change, may_read
-from engine.host.local import HOST
-from engine.host.sockets import Endpoint
-from engine.host.users import User
+from engine.observe.host import as_user, thread_user
+from engine.observe.host.access import has_access
+from engine.observe.host.as_user import holds_for, may_change, may_read
+from engine.observe.host.local import HOST
+from engine.observe.host.sockets import Endpoint
+from engine.observe.host.users import User
 from tests.programs import installed
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can test as another user")

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.host import confined
-from engine.host.confined import MAX_REPLY_BYTES, ConfinedWorker, WorkerError
-from engine.host.confined_init import MAX_MEMORY_BYTES, NOBODY
+from engine.observe.host import confined
+from engine.observe.host.confined import MAX_REPLY_BYTES, ConfinedWorker, WorkerError
+from engine.observe.host.confined_init import MAX_MEMORY_BYTES, NOBODY
 from tests.programs import MACHINE_PATH, installed
 from tests.unit.host.confined_functions import ACTIONS, can_allocate, error_of, mistyped, zeros
 from tests.until import until
@@ -144,7 +144,7 @@ def test_the_first_worker_alone_decides_whether_calls_may_run_in_the_parent(work
 
 def run_parent(code, *prefix):
     start = (
-        "import os; from engine.host.confined import ConfinedWorker\n"
+        "import os; from engine.observe.host.confined import ConfinedWorker\n"
         "from tests.unit.host.confined_functions import zeros\n"
         "worker = ConfinedWorker('worker', (zeros,))\n"
     )
@@ -162,7 +162,7 @@ async def test_a_hung_worker_ends_with_its_parent():
 @pytest.mark.programs("setpriv")
 def test_root_without_the_rights_runs_the_function_itself_and_doctor_warns():
     code = (
-        "from engine.cli.doctor_isolation import log_parser_findings as findings\n"
+        "from engine.cli.doctor.isolation import log_parser_findings as findings\n"
         "print(worker.call(zeros, 1), worker.pid, *(it.status.word for it in findings()))"
     )
     assert run_parent(code, "setpriv", "--bounding-set", "-setuid") == r"b'\x00' None warn"

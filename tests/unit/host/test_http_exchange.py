@@ -5,11 +5,11 @@ import threading
 
 import pytest
 
-from engine.host.effects import RequestTest
-from engine.host.http_exchange import PageRequest
-from engine.host.http_messages import ExchangeFault
-from engine.host.local import LocalHost
-from engine.host.sockets import Endpoint
+from engine.observe.host.effects import RequestTest
+from engine.observe.host.http_exchange import PageRequest
+from engine.observe.host.http_messages import ExchangeFault
+from engine.observe.host.local import LocalHost
+from engine.observe.host.sockets import Endpoint
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n"
 

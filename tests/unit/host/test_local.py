@@ -7,10 +7,10 @@ import socket
 import aiohttp
 import pytest
 
-from engine.host.effects import Effect, LoginTest, ProgramTest, RequestTest
-from engine.host.local import HOST
-from engine.host.sockets import Endpoint
-from engine.telemetry.adapters.health_probe import accepts_connections
+from engine.observe.host.effects import Effect, LoginTest, ProgramTest, RequestTest
+from engine.observe.host.local import HOST
+from engine.observe.host.sockets import Endpoint
+from engine.observe.telemetry.adapters.health_probe import accepts_connections
 
 
 @pytest.mark.programs("getent")
@@ -54,7 +54,7 @@ async def test_a_page_view_cannot_be_a_post(test):
 
 
 async def test_the_health_check_of_a_remote_mysql_stops_completing_connections(monkeypatch):
-    monkeypatch.setattr("engine.telemetry.adapters.health_probe.GREETING_TIMEOUT_S", 30)
+    monkeypatch.setattr("engine.observe.telemetry.adapters.health_probe.GREETING_TIMEOUT_S", 30)
     accepted = []
 
     def greet(_reader, writer):

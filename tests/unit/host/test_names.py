@@ -8,9 +8,9 @@ import threading
 
 import pytest
 
-from engine.host import names
-from engine.host.names import ProcessResolver
-from engine.host.users import NOBODY
+from engine.observe.host import names
+from engine.observe.host.names import ProcessResolver
+from engine.observe.host.users import NOBODY
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="chroot needs root")
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.procfs.tcp import TcpState, parse_tcp_sockets
-from engine.host import netlink, procfs
+from engine.observe.host import netlink, procfs
 
 LISTENS = """
 import socket
@@ -21,7 +21,7 @@ input()
 """
 GENERATIONS = """
 import subprocess
-from engine.host.netlink import nftables_generation
+from engine.observe.host.netlink import nftables_generation
 for command in ("add table inet own", "list ruleset", "add chain inet own input"):
     subprocess.run(["nft", command], check=True, capture_output=True)
     print(nftables_generation())

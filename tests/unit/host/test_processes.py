@@ -2,8 +2,8 @@
 
 import os
 
-from engine.host.files import regular_text
-from engine.host.processes import read_blocks
+from engine.observe.host.files import regular_text
+from engine.observe.host.processes import read_blocks
 
 
 def test_blocks_end_at_the_limit_or_with_the_file(tmp_path):

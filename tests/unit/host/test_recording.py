@@ -13,9 +13,9 @@ from enum import Enum
 import msgspec
 import pytest
 
-from engine.host import clock, files, identity, processes
-from engine.host.readings import as_strand, reading
-from engine.host.recording import StoredAnswer
+from engine.observe.host import clock, files, identity, processes
+from engine.observe.host.readings import as_strand, reading
+from engine.observe.host.recording import StoredAnswer
 from tests.replayed import record, replay, replayed
 
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.host.sandbox import ExecutionContext, SandboxUnavailableError, run_in_sandbox
-from engine.host.units import execution_context
+from engine.observe.host.sandbox import ExecutionContext, SandboxUnavailableError, run_in_sandbox
+from engine.observe.host.units import execution_context
 from tests.programs import MACHINE_PATH
 
 needs_sandbox = pytest.mark.skipif(

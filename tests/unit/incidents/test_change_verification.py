@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.model import JudgedChange
-from engine.changes.verdicts.ids import Reason
 from engine.core.types import ChangeKind
-from engine.incidents.change_history import FILE_NAME, logged_changes
-from engine.incidents.change_verification import NO_CHANGE, DeploymentWatch, verify
+from engine.observe.changes.model import JudgedChange
+from engine.observe.changes.verdicts.ids import Reason
+from engine.outputs.summary.change_text import shown_change
+from engine.reports.incidents.change_history import FILE_NAME, logged_changes
+from engine.reports.incidents.change_verification import NO_CHANGE, DeploymentWatch, verify
 from engine.stream.changes import PENDING, ShownChange
-from engine.summary.change_text import shown_change
 from tests.example_changes import HEALTHY, INCONCLUSIVE, UNHEALTHY, entry, store
 
 START_MS = 1_800_000_000_000

@@ -2,8 +2,8 @@
 
 from datetime import UTC
 
-from engine.incidents.explanation import DiagnosisStep, ExplainedCandidate
-from engine.incidents.explanation_text import explanation_lines
+from engine.reports.incidents.explanation import DiagnosisStep, ExplainedCandidate
+from engine.reports.incidents.explanation_text import explanation_lines
 
 
 def test_a_repeated_diagnosis_refers_to_the_earlier_one() -> None:

@@ -5,11 +5,11 @@ from datetime import UTC
 import pytest
 
 from engine.core.types import ImpactMeasured, IncidentKey, ServiceName
-from engine.incidents.postmortem.listing import overlapping_keys
-from engine.notify.message import NotificationMessage, NotificationStage, lines_of
+from engine.outputs.notify.message import NotificationMessage, NotificationStage, lines_of
+from engine.outputs.summary.outage_times import MeasuredFailures
+from engine.outputs.summary.traffic_impact import MeasuredTraffic
+from engine.reports.incidents.postmortem.listing import overlapping_keys
 from engine.stream.past_incidents import PastIncident
-from engine.summary.outage_times import MeasuredFailures
-from engine.summary.traffic_impact import MeasuredTraffic
 
 OPENED_MS, CLOSED_MS = 100_000, 700_000
 EARLY = ((90_000, 200_000),)

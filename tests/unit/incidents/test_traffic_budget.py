@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import RequestTotals
-from engine.incidents.views.probe import ProbeHistory
-from engine.telemetry.request_counts import RequestCounts
+from engine.observe.checks.model import RequestTotals
+from engine.observe.telemetry.request_counts import RequestCounts
+from engine.reports.incidents.views.probe import ProbeHistory
 from tests.cluster_harness import MANIFEST
 
 

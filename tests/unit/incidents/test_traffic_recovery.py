@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.checks.model import RequestTotals
-from engine.summary.model import UserImpact
-from engine.summary.traffic_impact import RECOVERY_MS, current_traffic_impact
-from engine.telemetry.request_counts import RequestCounts
+from engine.observe.checks.model import RequestTotals
+from engine.observe.telemetry.request_counts import RequestCounts
+from engine.outputs.summary.model import UserImpact
+from engine.outputs.summary.traffic_impact import RECOVERY_MS, current_traffic_impact
 
 
 @pytest.mark.parametrize(("served_for_ms", "is_well"), [(2_000, False), (RECOVERY_MS, True)])

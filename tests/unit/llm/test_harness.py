@@ -13,8 +13,7 @@ import pytest
 from botocore.config import Config
 from msgspec.structs import replace
 
-from engine.assistant.investigations.runner import answer_question
-from engine.cli.temporary_llm_worker import temporary_llm_worker
+from engine.cli.common.temporary_llm_worker import temporary_llm_worker
 from engine.core.aws import clients
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
@@ -32,6 +31,7 @@ from engine.llm.routes import ModelTier
 from engine.llm.settings import HARNESS, LlmBudget, LlmConfig, with_deployment_defaults
 from engine.llm.toolbox import ToolSpec
 from engine.llm.turn_router import ChatOffer, TurnRouter, chat_offers
+from engine.reports.assistant.investigations.runner import answer_question
 from tests.harness_server import ARN, GUARDRAIL, PARAMETER, HarnessServer, harness_server
 from tests.tool_model_server import Call, HttpError, Model, Seen
 from tests.unit.incidents.investigations.test_commands import reader

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_llm import examine_llm
-from engine.cli.finding import DoctorStatus
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.llm import examine_llm
 from engine.core.codec import Malformed
 from engine.llm.credentials import read_key, withhold_api_key
 from engine.llm.prices import bundled_price_table, price_of

@@ -9,19 +9,19 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.changes.model import Change
-from engine.changes.store.change_log import ChangeLog, read_changes
-from engine.changes.tracker import object_ref
+from engine.agents.recording.file import read_recording
 from engine.core.codec import Malformed
 from engine.core.types import ChangeKind, ChangeObserved, Digest, ServiceName
-from engine.incidents import finding_store
-from engine.incidents.recorded_details import DetailKind, read_briefs, read_details
-from engine.incidents.state_history import StateHistory, read_state_history
 from engine.migrations import stored_rows
-from engine.recording.file import read_recording
+from engine.observe.changes.model import Change
+from engine.observe.changes.store.change_log import ChangeLog, read_changes
+from engine.observe.changes.tracker import object_ref
+from engine.observe.telemetry.samples import ChangesObservation, ChecksObservation
+from engine.reports.incidents import finding_store
+from engine.reports.incidents.recorded_details import DetailKind, read_briefs, read_details
+from engine.reports.incidents.state_history import StateHistory, read_state_history
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import DrillRow, GapRow, Health, MapLine, MapRow, ScreenState, SourceRow
-from engine.telemetry.samples import ChangesObservation, ChecksObservation
 from tests.incident_states import calm
 
 TESTS = Path(__file__).parents[2]

@@ -8,8 +8,8 @@ import aiohttp
 
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
-from engine.notify.channel import Channel, Notification
-from engine.notify.engine_status import (
+from engine.outputs.notify.channel import Channel, Notification
+from engine.outputs.notify.engine_status import (
     EngineStatusReport,
     IncidentResolution,
     NotificationField,
@@ -17,8 +17,8 @@ from engine.notify.engine_status import (
     NotifierReply,
     OpenProblem,
 )
-from engine.notify.journal import DeliveryJournal
-from engine.notify.settings import NotifierProcessConfig, read_notify_config
+from engine.outputs.notify.journal import DeliveryJournal
+from engine.outputs.notify.settings import NotifierProcessConfig, read_notify_config
 from engine.server.notifier.engine_watch import EngineWatch
 from engine.server.notifier.notifier_process import Notifier
 from tests.receivers.office import Office, open_office

@@ -12,10 +12,10 @@ import aiohttp
 import msgspec
 import pytest
 
-from engine.notify import addresses
-from engine.notify.addresses import MAX_AGE_MS, AddressBook, channel_hosts
-from engine.notify.secrets import Secrets
-from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.outputs.notify import addresses
+from engine.outputs.notify.addresses import MAX_AGE_MS, AddressBook, channel_hosts
+from engine.outputs.notify.secrets import Secrets
+from engine.outputs.notify.settings import NotifierProcessConfig, NotifyConfig
 from tests.tls_sites import NAME, Authority, responds, site
 from tests.unit.notify.notifier_harness import VirtualClock
 

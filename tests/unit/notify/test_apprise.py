@@ -10,12 +10,12 @@ from aiohttp.test_utils import TestServer
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.notify.channel import DeliveryError, Notification
-from engine.notify.channels.apprise import AppriseChannel
-from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import LOG_LINE, NotificationField, NotificationStage
-from engine.notify.message import NotificationMessage
-from engine.notify.secrets import Secrets
+from engine.outputs.notify.channel import DeliveryError, Notification
+from engine.outputs.notify.channels.apprise import AppriseChannel
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.engine_status import LOG_LINE, NotificationField, NotificationStage
+from engine.outputs.notify.message import NotificationMessage
+from engine.outputs.notify.secrets import Secrets
 from tests.tls_sites import Authority
 
 MESSAGE = NotificationMessage("a1", "shop", NotificationStage.PEOPLE, "payments crash")

@@ -9,13 +9,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.core.paths import DataPaths
 from engine.core.process import exit_record
 from engine.core.process.exit_record import KILLED, read_exits, record_exit, recording_exit
 from engine.core.types import ServiceName
-from engine.notify.engine_status import NotificationStage, WatchedService
-from engine.notify.self_monitoring import NO_ENGINE, NO_ENTRIES, NO_QUORUM, NO_STATUS
+from engine.observe.fleet.manifest import ReportedFleetStatus, ServiceStatus
+from engine.outputs.notify.engine_status import NotificationStage, WatchedService
+from engine.outputs.notify.self_monitoring import NO_ENGINE, NO_ENTRIES, NO_QUORUM, NO_STATUS
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.server.notifier import engine_watch
 from engine.server.notifier.engine_watch import NO_ACTUATOR, NO_PIDS, EngineWatch

@@ -16,17 +16,17 @@ from msgspec.structs import replace
 
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.notify.channel import DeliveryError, Notification
-from engine.notify.channel_check import check_channel
-from engine.notify.channel_setup import ConfiguredChannel, build_channels
-from engine.notify.channels.mail import ehlo_name
-from engine.notify.channels.slack import render_slack_message
-from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import NotificationField, NotificationStage
-from engine.notify.http import send_http_request
-from engine.notify.message import NotificationMessage
-from engine.notify.secrets import Secrets
-from engine.notify.settings import NotifyConfig, read_notify_config
+from engine.outputs.notify.channel import DeliveryError, Notification
+from engine.outputs.notify.channel_check import check_channel
+from engine.outputs.notify.channel_setup import ConfiguredChannel, build_channels
+from engine.outputs.notify.channels.mail import ehlo_name
+from engine.outputs.notify.channels.slack import render_slack_message
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.engine_status import NotificationField, NotificationStage
+from engine.outputs.notify.http import send_http_request
+from engine.outputs.notify.message import NotificationMessage
+from engine.outputs.notify.secrets import Secrets
+from engine.outputs.notify.settings import NotifyConfig, read_notify_config
 from tests.receivers.faults import LOST
 from tests.receivers.office import Office, open_office
 

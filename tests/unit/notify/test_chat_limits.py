@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_notify import examine_notify
-from engine.notify.channel import DeliveryError
-from engine.notify.channel_check import check_channel_extras
-from engine.notify.channels import telegram_responses
-from engine.notify.settings import NotifyConfig
+from engine.cli.doctor.notify import examine_notify
+from engine.outputs.notify.channel import DeliveryError
+from engine.outputs.notify.channel_check import check_channel_extras
+from engine.outputs.notify.channels import telegram_responses
+from engine.outputs.notify.settings import NotifyConfig
 from tests.receivers.office import Office
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.unit.notify.test_channels import crew, letter, office, session

@@ -9,13 +9,13 @@ import pytest
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.notify.channel import DeliveryError
-from engine.notify.channel_check import check_channel
-from engine.notify.channels.discord_clicks import DiscordClicks
-from engine.notify.channels.telegram_responses import TelegramResponseListener
-from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import NotificationField
-from engine.notify.responses import NotificationResponse
+from engine.outputs.notify.channel import DeliveryError
+from engine.outputs.notify.channel_check import check_channel
+from engine.outputs.notify.channels.discord_clicks import DiscordClicks
+from engine.outputs.notify.channels.telegram_responses import TelegramResponseListener
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.engine_status import NotificationField
+from engine.outputs.notify.responses import NotificationResponse
 from tests.receivers import discord, telegram
 from tests.receivers.faults import LOST
 from tests.receivers.office import Office

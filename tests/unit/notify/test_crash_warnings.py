@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.notify.engine_status import ActiveWarning, NotificationStage
+from engine.outputs.notify.engine_status import ActiveWarning, NotificationStage
 from tests.unit.agents.checked_site import WEB
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.unit.notify.test_repeated_crashes import RestartingSite

@@ -19,16 +19,16 @@ from engine.core.codec import decode, encode
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId, DeviceEnrolled, IncidentKey, KeyRevoked, Signed, Submission
-from engine.notify.settings import NotifyConfig
+from engine.outputs.notify.settings import NotifyConfig
+from engine.outputs.web import sessions
+from engine.outputs.web.enrolled_devices import EnrolledDevices
+from engine.outputs.web.hosting import engine_web_server
 from engine.server.operators.command_outcomes import OperatorCommandOutcome
 from engine.server.operators.device_links import DeviceLinks
 from engine.stream import devices
 from engine.stream.commands import ACKNOWLEDGEMENT_TTL_MS, DisplayedPlan, Operator
 from engine.stream.hub import open_hub
 from engine.stream.wire import CommandReply, SignedCommand
-from engine.web import sessions
-from engine.web.enrolled_devices import EnrolledDevices
-from engine.web.hosting import engine_web_server
 from tests.browser import needs_chromium, new_phone, open_browser, post_from_another_site, press
 from tests.cluster_harness import OPERATOR, VERIFIER, ClusterHarness
 from tests.incident_states import calm

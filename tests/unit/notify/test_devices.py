@@ -9,13 +9,13 @@ from msgspec.structs import replace
 from engine.core.codec import NO_DIGEST, Malformed, encode
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
 from engine.core.types import AuthorId, AutomationFrozen, CommandId, OperatorRole
+from engine.outputs.web.controls import fleet_controls, incident_controls
+from engine.outputs.web.device_commands import read_device_command, role_objection
+from engine.outputs.web.device_logins import CHALLENGE_TTL_MS, DeviceLogin, LoginChallenges
+from engine.outputs.web.exchange import Session
 from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.commands import Operator
 from engine.stream.state import IncidentRow, ScreenState
-from engine.web.controls import fleet_controls, incident_controls
-from engine.web.device_commands import read_device_command, role_objection
-from engine.web.device_logins import CHALLENGE_TTL_MS, DeviceLogin, LoginChallenges
-from engine.web.exchange import Session
 from tests.unit.consensus.state_machine.test_devices import PHONE, with_phone
 
 KEY, OTHER_KEY = (Ed25519Signer.from_seed(bytes([it]) * 32) for it in (1, 2))

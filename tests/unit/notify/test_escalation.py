@@ -15,7 +15,7 @@ import pytest
 
 from engine.cli import CommandError
 from engine.cli import notify as tell_command
-from engine.cli.doctor_notify import examine_handover
+from engine.cli.doctor.notify import examine_handover
 from engine.cli.notify import open_notification_lines
 from engine.consensus.cluster.policy import (
     EscalationConfig,
@@ -33,12 +33,12 @@ from engine.core.types import (
     IncidentStep,
     ServiceName,
 )
-from engine.incidents.views.alarms import escalation_alarms
-from engine.notify import journal
-from engine.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
-from engine.notify.journal import DeliveryJournal
-from engine.notify.self_monitoring import DeadManAlarm
-from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.outputs.notify import journal
+from engine.outputs.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
+from engine.outputs.notify.journal import DeliveryJournal
+from engine.outputs.notify.self_monitoring import DeadManAlarm
+from engine.outputs.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.reports.incidents.views.alarms import escalation_alarms
 from engine.server.notifier.notifier_process import Notifier
 from tests.cluster_harness import CHECKOUT, DIAGNOSIS, PAYMENTS, ClusterHarness
 from tests.unit.notify.notifier_harness import BEGAN_MS, SIGNER, VirtualClock, situation

@@ -7,28 +7,28 @@ from msgspec.structs import replace
 
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import IncidentClosedManually, ManualResolution
-from engine.incidents.views.situation import troubles
-from engine.notify.engine_status import (
-    EngineStatusReport,
-    EscalationAlarm,
-    Failure,
-    NotificationStage,
-    OpenProblem,
-)
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.novelty import AlarmCauses, CauseHistory, FailureHistory
-from engine.summary.impact import ImpactTracker
-from engine.summary.model import UserImpact
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.probe_failures import CERTIFICATE_EXPIRED, TIMEOUT
-from engine.telemetry.samples import (
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.probe_failures import CERTIFICATE_EXPIRED, TIMEOUT
+from engine.observe.telemetry.samples import (
     USERS,
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
     LogObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.engine_status import (
+    EngineStatusReport,
+    EscalationAlarm,
+    Failure,
+    NotificationStage,
+    OpenProblem,
+)
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.novelty import AlarmCauses, CauseHistory, FailureHistory
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.model import UserImpact
+from engine.reports.incidents.views.situation import troubles
 from tests.cluster_harness import MANIFEST, OPERATOR
 from tests.unit.agents.test_exception_surges import CATALOG, THROWN, LoggedFleet
 from tests.unit.notify.notifier_harness import notifier_harness

@@ -5,12 +5,12 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from engine.notify.channel import Notification
-from engine.notify.channels.telegram import render_telegram_message
-from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import FieldLabel, NotificationField, NotificationStage
-from engine.notify.json_payload import body_of
-from engine.notify.message import NotificationMessage
+from engine.outputs.notify.channel import Notification
+from engine.outputs.notify.channels.telegram import render_telegram_message
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.engine_status import FieldLabel, NotificationField, NotificationStage
+from engine.outputs.notify.json_payload import body_of
+from engine.outputs.notify.message import NotificationMessage
 
 PAGE = NotificationMessage(
     "name", "shop", NotificationStage.PEOPLE, "Payments crashed", do="Restart it", numbers=(12,)

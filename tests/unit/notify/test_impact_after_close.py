@@ -1,7 +1,7 @@
 """A new incident does not inherit the failed requests of one that has just closed."""
 
+from engine.outputs.summary.impact import ImpactTracker
 from engine.stream.state import Health, LinkRow, ScreenState
-from engine.summary.impact import ImpactTracker
 
 
 def test_a_new_incident_does_not_count_the_failures_of_a_closed_one() -> None:

@@ -6,9 +6,9 @@ import main
 from engine.consensus.ledger.epoch_file import write_epoch_proofs
 from engine.core.paths import DataPaths
 from engine.core.types import KeyRevoked
-from engine.web.key import load_or_create_link_key
-from engine.web.link_revocations import LinkRevocations
-from engine.web.links import ALL, PageLinkSigner
+from engine.outputs.web.key import load_or_create_link_key
+from engine.outputs.web.link_revocations import LinkRevocations
+from engine.outputs.web.links import ALL, PageLinkSigner
 from tests.unit.consensus.ledger.chronicle import Chronicle
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.notify.engine_status import LOG_LINE, TRACE, NotificationField
+from engine.outputs.notify.engine_status import LOG_LINE, TRACE, NotificationField
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.unit.notify.test_never_silent import EVERYWHERE
 

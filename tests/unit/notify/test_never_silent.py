@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import try_lock
-from engine.notify.channels.response_listener import ChatResponseListener
-from engine.notify.engine_status import NotificationStage
-from engine.notify.escalation import MAX_FAST_ROUNDS
-from engine.notify.responses import NotificationResponse
+from engine.outputs.notify.channels.response_listener import ChatResponseListener
+from engine.outputs.notify.engine_status import NotificationStage
+from engine.outputs.notify.escalation import MAX_FAST_ROUNDS
+from engine.outputs.notify.responses import NotificationResponse
 from engine.server.notifier import notifier_process as process
 from tests.unit.notify.notifier_harness import NotifierHarness, notifier_harness, situation, trouble
 from tests.until import until

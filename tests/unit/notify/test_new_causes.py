@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.notify.engine_status import (
+from engine.outputs.notify.engine_status import (
     EscalationAlarm,
     FieldLabel,
     NotificationField,
@@ -14,9 +14,9 @@ from engine.notify.engine_status import (
     StatedCause,
     UnreachableNode,
 )
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.novelty import AlarmCauses
-from engine.notify.responses import NotificationResponse
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.novelty import AlarmCauses
+from engine.outputs.notify.responses import NotificationResponse
 from engine.stream.changes import ShownChange, WhatChanged
 from tests.unit.notify.notifier_harness import (
     NotifierHarness,

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from engine.core.codec import Malformed
-from engine.notify.secrets import Secrets, withhold_notifier_secrets
-from engine.notify.settings import PagingStep, read_notify_config
+from engine.outputs.notify.secrets import Secrets, withhold_notifier_secrets
+from engine.outputs.notify.settings import PagingStep, read_notify_config
 
 MORNING_MS = int(datetime(2026, 9, 22, 5, 50, tzinfo=UTC).timestamp()) * 1_000
 """06:50 in London, 05:50 UTC."""

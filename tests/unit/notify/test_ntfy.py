@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.notify.channel import DeliveryError
-from engine.notify.channels.ntfy import ntfy_priority
-from engine.notify.engine_status import NotificationField
-from engine.notify.settings import NotifyConfig, PagingStep
+from engine.outputs.notify.channel import DeliveryError
+from engine.outputs.notify.channels.ntfy import ntfy_priority
+from engine.outputs.notify.engine_status import NotificationField
+from engine.outputs.notify.settings import NotifyConfig, PagingStep
 from tests.receivers.office import Office
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.unit.notify.test_channels import HOSTILE, MESSAGE, crew, letter, office, session

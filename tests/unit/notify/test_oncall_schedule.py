@@ -6,10 +6,10 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from engine.cli.doctor_notify import examine_notify
+from engine.cli.doctor.notify import examine_notify
 from engine.core.codec import Malformed
-from engine.notify.oncall_schedule import is_on_duty, schedule_gaps
-from engine.notify.settings import NotifyConfig, PagingStep, read_notify_config
+from engine.outputs.notify.oncall_schedule import is_on_duty, schedule_gaps
+from engine.outputs.notify.settings import NotifyConfig, PagingStep, read_notify_config
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 
 LONDON = ZoneInfo("Europe/London")

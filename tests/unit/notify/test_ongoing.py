@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.notify.engine_status import CurrentUserImpact, OpenProblem
+from engine.outputs.notify.engine_status import CurrentUserImpact, OpenProblem
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.unit.notify.test_new_causes import CHANNELS
 

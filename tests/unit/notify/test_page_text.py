@@ -4,16 +4,21 @@ import pytest
 from msgspec.structs import replace
 
 from engine.core.redaction.prose import edit_quotations, without_free_text
-from engine.notify.ask_subprocess import AskOutput, AskSection, AskStatement
-from engine.notify.channel import Notification
-from engine.notify.channels.slack_reply import render_answer_error, render_slack_answer
-from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import TRACE, EscalationAlarm, NotificationField, NotificationStage
-from engine.notify.json_payload import body_of
-from engine.notify.message import NotificationMessage
-from engine.notify.page_text import for_page
+from engine.observe.telemetry.logs import mask
+from engine.outputs.notify.ask_subprocess import AskOutput, AskSection, AskStatement
+from engine.outputs.notify.channel import Notification
+from engine.outputs.notify.channels.slack_reply import render_answer_error, render_slack_answer
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.engine_status import (
+    TRACE,
+    EscalationAlarm,
+    NotificationField,
+    NotificationStage,
+)
+from engine.outputs.notify.json_payload import body_of
+from engine.outputs.notify.message import NotificationMessage
+from engine.outputs.notify.page_text import for_page
 from engine.stream.findings import FindingObject, ShownFinding
-from engine.telemetry.logs import mask
 
 TECHNICAL = """
 nginx: [emerg] unknown directive "proxy_pas" in /etc/nginx/conf.d/shop.conf:7

@@ -16,9 +16,13 @@ from engine.core.types import (
     Signed,
     Submission,
 )
-from engine.notify.engine_status import NotificationStage
-from engine.notify.responses import NotificationResponse, PendingNotifierOperation, operation_of
-from engine.notify.self_monitoring import NO_ENGINE
+from engine.outputs.notify.engine_status import NotificationStage
+from engine.outputs.notify.responses import (
+    NotificationResponse,
+    PendingNotifierOperation,
+    operation_of,
+)
+from engine.outputs.notify.self_monitoring import NO_ENGINE
 from tests.cluster_harness import CHECKOUT, OPERATOR, ClusterHarness
 from tests.unit.notify.notifier_harness import (
     SIGNER,

@@ -5,7 +5,7 @@ from aiohttp import web
 
 from engine.core.net.http_session import http_session
 from engine.core.net.tls_client import system_context
-from engine.notify.http import DeliveryError, send_http_request
+from engine.outputs.notify.http import DeliveryError, send_http_request
 from tests.tls_sites import Authority, site
 
 

@@ -3,14 +3,14 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.notify.engine_status import (
+from engine.outputs.notify.engine_status import (
     EngineStatusReport,
     FieldLabel,
     NotificationStage,
     OpenProblem,
 )
-from engine.notify.grouping import ESCALATION_TIMEOUT_MS, NotificationGrouper
-from engine.notify.message import NotificationMessage
+from engine.outputs.notify.grouping import ESCALATION_TIMEOUT_MS, NotificationGrouper
+from engine.outputs.notify.message import NotificationMessage
 from tests.unit.notify.notifier_harness import BEGAN_MS, CLUSTER, trouble
 
 

@@ -5,15 +5,20 @@ from typing import TYPE_CHECKING
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.core.types import ServiceName
-from engine.incidents.views.repeated_crashes import CRASH_WINDOW_MS, RepeatedCrashes
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.systemd.binding import Systemd
-from engine.notify.engine_status import ActiveWarning, EngineStatusReport, FieldLabel, StatedCause
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.message import NotificationMessage
-from engine.notify.warnings import WarningGrouper
+from engine.observe.fleet.manifest import FleetStatus
+from engine.outputs.notify.engine_status import (
+    ActiveWarning,
+    EngineStatusReport,
+    FieldLabel,
+    StatedCause,
+)
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.message import NotificationMessage
+from engine.outputs.notify.warnings import WarningGrouper
+from engine.reports.incidents.views.repeated_crashes import CRASH_WINDOW_MS, RepeatedCrashes
 from tests.unit.agents.checked_site import WEB, WORKER, Site
 from tests.unit.notify.notifier_harness import CLUSTER, trouble
 

@@ -9,12 +9,12 @@ import aiohttp
 import pytest
 
 from engine.core.codec import Malformed
-from engine.notify.channels.pagerduty_responses import PagerDutyResponsePoller
-from engine.notify.channels.slack import SlackChannel
-from engine.notify.channels.slack_clicks import SlackClicks
-from engine.notify.responses import NotificationResponse
-from engine.notify.secrets import Secrets
-from engine.notify.settings import NotifyConfig, read_notify_config
+from engine.outputs.notify.channels.pagerduty_responses import PagerDutyResponsePoller
+from engine.outputs.notify.channels.slack import SlackChannel
+from engine.outputs.notify.channels.slack_clicks import SlackClicks
+from engine.outputs.notify.responses import NotificationResponse
+from engine.outputs.notify.secrets import Secrets
+from engine.outputs.notify.settings import NotifyConfig, read_notify_config
 from tests.receivers.office import Office, open_office
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.until import until

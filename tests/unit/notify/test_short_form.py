@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from engine.notify.channels.mail import DETAILS_HEADING
-from engine.notify.engine_status import (
+from engine.outputs.notify.channels.mail import DETAILS_HEADING
+from engine.outputs.notify.engine_status import (
     FieldLabel,
     NotificationField,
     NotificationStage,

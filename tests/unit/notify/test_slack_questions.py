@@ -9,12 +9,15 @@ import aiohttp
 import pytest
 
 from engine.core.codec import Malformed
-from engine.notify.ask_subprocess import AskOutput, AskSection, AskStatement
-from engine.notify.channels.slack import SlackChannel
-from engine.notify.channels.slack_clicks import SlackClicks
-from engine.notify.channels.slack_questions import MAX_QUESTIONS_PER_PERSON, SlackQuestionHandler
-from engine.notify.secrets import Secrets
-from engine.notify.settings import read_notify_config
+from engine.outputs.notify.ask_subprocess import AskOutput, AskSection, AskStatement
+from engine.outputs.notify.channels.slack import SlackChannel
+from engine.outputs.notify.channels.slack_clicks import SlackClicks
+from engine.outputs.notify.channels.slack_questions import (
+    MAX_QUESTIONS_PER_PERSON,
+    SlackQuestionHandler,
+)
+from engine.outputs.notify.secrets import Secrets
+from engine.outputs.notify.settings import read_notify_config
 from tests.receivers.office import Office, open_office
 from tests.receivers.slack import words_of
 from tests.unit.notify.notifier_harness import VirtualClock, notifier_harness, trouble

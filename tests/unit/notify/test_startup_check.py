@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 
 from engine.core.clock import SystemClock
-from engine.notify.channel import DeliveryError, Notification
-from engine.notify.channel_setup import ConfiguredChannel
-from engine.notify.delivery import DeliveryMode
-from engine.notify.dispatcher import ChannelProfile
-from engine.notify.engine_status import ChannelTest
-from engine.notify.startup_check import MAX_UNCONFIRMED, StartupCheck
+from engine.outputs.notify.channel import DeliveryError, Notification
+from engine.outputs.notify.channel_setup import ConfiguredChannel
+from engine.outputs.notify.delivery import DeliveryMode
+from engine.outputs.notify.dispatcher import ChannelProfile
+from engine.outputs.notify.engine_status import ChannelTest
+from engine.outputs.notify.startup_check import MAX_UNCONFIRMED, StartupCheck
 
 
 class ScriptedChannel:

@@ -5,8 +5,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.notify.engine_status import IncidentResolution, NotificationStage, OpenProblem
-from engine.notify.grouping import MAX_RECENT_NOTIFICATIONS
+from engine.outputs.notify.engine_status import IncidentResolution, NotificationStage, OpenProblem
+from engine.outputs.notify.grouping import MAX_RECENT_NOTIFICATIONS
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 
 MOST_OPEN = 16

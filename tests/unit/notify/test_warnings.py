@@ -4,8 +4,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.notify.engine_status import ActiveWarning, EngineStatusReport, NotificationStage
-from engine.notify.warnings import GROUP_INTERVAL_MS, WarningGrouper
+from engine.outputs.notify.engine_status import ActiveWarning, EngineStatusReport, NotificationStage
+from engine.outputs.notify.warnings import GROUP_INTERVAL_MS, WarningGrouper
 from engine.stream.findings import FindingObject, ShownFinding
 from tests.unit.notify.notifier_harness import notifier_harness
 

@@ -14,28 +14,28 @@ import pytest
 from msgspec.structs import replace
 
 from engine.cli.notify import personal_link
-from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.notify.engine_status import (
+from engine.observe.fleet.manifest import EXTERNAL_CALLER
+from engine.outputs.notify.engine_status import (
     CurrentUserImpact,
     EngineStatusReport,
     NotificationField,
     NotificationStage,
 )
-from engine.notify.message import NotificationMessage, format_time_of_day
-from engine.notify.responses import NotificationResponse
-from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.outputs.notify.message import NotificationMessage, format_time_of_day
+from engine.outputs.notify.responses import NotificationResponse
+from engine.outputs.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.outputs.summary.formatting import describe_page
+from engine.outputs.summary.model import PagingEvent, ResponderNote
+from engine.outputs.web import server
+from engine.outputs.web.curve import MAX_POINTS, UNKNOWN, FailureRateCurve
+from engine.outputs.web.layout import render_page
+from engine.outputs.web.links import ALL, PageLinkSigner
+from engine.outputs.web.page_data import IncidentPageData, IncidentPageStore
+from engine.outputs.web.rendering import PageViewer, notification_list_page, notification_page
+from engine.outputs.web.site import IncidentPageRequest, Site
 from engine.server.notifier.notifier_process import write_notifier_config
-from engine.summary.formatting import describe_page
-from engine.summary.model import PagingEvent, ResponderNote
-from engine.web import server
-from engine.web.curve import MAX_POINTS, UNKNOWN, FailureRateCurve
-from engine.web.layout import render_page
-from engine.web.links import ALL, PageLinkSigner
-from engine.web.page_data import IncidentPageData, IncidentPageStore
-from engine.web.rendering import PageViewer, notification_list_page, notification_page
-from engine.web.site import IncidentPageRequest, Site
 from tests.unit.notify.notifier_harness import BEGAN_MS, NotifierHarness, notifier_harness, trouble
 from tests.until import until
 

@@ -11,11 +11,11 @@ import pytest
 
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.notify.settings import NotifyConfig
+from engine.outputs.notify.settings import NotifyConfig
+from engine.outputs.web import feed, loader
+from engine.outputs.web.exchange import Session, WebRequest
+from engine.outputs.web.hosting import engine_web_server
 from engine.stream.queries import Diagnostics, QueryFailed, SessionsQuery, SnapshotQuery
-from engine.web import feed, loader
-from engine.web.exchange import Session, WebRequest
-from engine.web.hosting import engine_web_server
 from tests.unit.notify.test_web import Tags
 from tests.unit.notify.web_harness import ExampleEngine, running_engine, serving
 

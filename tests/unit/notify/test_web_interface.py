@@ -21,17 +21,17 @@ from engine.cli import CommandError
 from engine.cli import web as web_command
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.notify.settings import NotifyConfig
+from engine.outputs.notify.settings import NotifyConfig
+from engine.outputs.web import feed, hosting, server, sessions
+from engine.outputs.web.address import read_web_address
+from engine.outputs.web.chart import error_series, render_chart
+from engine.outputs.web.exchange import Session
+from engine.outputs.web.layout import code
+from engine.outputs.web.origins import OriginPolicy
 from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.queries import LogEntry
 from engine.stream.state import NO_DATA, GapRow
 from engine.stream.wire import SignedCommand
-from engine.web import feed, hosting, server, sessions
-from engine.web.address import read_web_address
-from engine.web.chart import error_series, render_chart
-from engine.web.exchange import Session
-from engine.web.layout import code
-from engine.web.origins import OriginPolicy
 from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.unit.notify.test_web import LINES, PUBLIC, Tags
 from tests.unit.notify.web_harness import (

@@ -3,7 +3,7 @@
 import pytest
 
 from engine.core.codec import Malformed
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from lab.bench.phone_picture import STATES, choose_moment, phone_html
 
 LEDGER = STATES.parent / "incidents/kill-payments/ledger.sqlite"

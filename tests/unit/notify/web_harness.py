@@ -9,7 +9,11 @@ from msgspec.structs import replace
 
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.notify.settings import NotifyConfig
+from engine.outputs.notify.settings import NotifyConfig
+from engine.outputs.web.exchange import Session
+from engine.outputs.web.hosting import engine_web_server
+from engine.outputs.web.server import PageServer
+from engine.outputs.web.sessions import LOGIN_TTL_MS, login_store
 from engine.stream import queries
 from engine.stream import state as rows
 from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
@@ -17,10 +21,6 @@ from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.hub import Hub, open_hub
 from engine.stream.past_incidents import PastIncident
 from engine.stream.wire import CommandReply, SignedCommand
-from engine.web.exchange import Session
-from engine.web.hosting import engine_web_server
-from engine.web.server import PageServer
-from engine.web.sessions import LOGIN_TTL_MS, login_store
 from tests.until import until
 
 NOW_MS = 1_790_000_000_000

@@ -11,16 +11,16 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from engine.agents.recording import journal
+from engine.agents.recording.file import read_recording
+from engine.agents.recording.redaction import has_same_plans, redacted, with_edited_texts
 from engine.core.aws.bindings import SsmDocument
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.types import PlanProposed, RunCommand
-from engine.incidents.replay import read_stamped
 from engine.integrations.command.binding import CommandBinding
-from engine.recording import journal
-from engine.recording.file import read_recording
-from engine.recording.redaction import has_same_plans, redacted, with_edited_texts
-from engine.telemetry.records import LogRecord
+from engine.observe.telemetry.records import LogRecord
+from engine.reports.incidents.replay import read_stamped
 from lab.replay.player import replay
 from main import main
 

@@ -6,11 +6,11 @@ import re
 
 import pytest
 
-from engine.checks.traffic.routes import segments_of
-from engine.host.readings import Instant
-from engine.host.recording import HostRecording, StoredAnswer
-from engine.host.values import from_json, to_json
-from engine.recording.host_redaction import HostRedactor
+from engine.agents.recording.host_redaction import HostRedactor
+from engine.observe.checks.traffic.routes import segments_of
+from engine.observe.host.readings import Instant
+from engine.observe.host.recording import HostRecording, StoredAnswer
+from engine.observe.host.values import from_json, to_json
 
 SECRET = "Tr0ub4dor-and-3"
 

@@ -9,12 +9,17 @@ import msgspec
 import pytest
 
 import main
-from engine.cli import CommandError, inspect
+from engine.agents.recording import inspection_file
+from engine.agents.recording.inspection_file import (
+    InspectionRecording,
+    read_inspection,
+    write_inspection,
+)
+from engine.cli import CommandError
+from engine.cli.inspect import command as inspect
 from engine.core.codec import Malformed
-from engine.host.readings import Instant
-from engine.host.recording import HostRecording, StoredAnswer
-from engine.recording import inspection_file
-from engine.recording.inspection_file import InspectionRecording, read_inspection, write_inspection
+from engine.observe.host.readings import Instant
+from engine.observe.host.recording import HostRecording, StoredAnswer
 
 RECORDING = InspectionRecording(
     release="1",

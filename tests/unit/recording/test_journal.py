@@ -5,11 +5,17 @@ import zlib
 import msgspec
 import pytest
 
-from engine.recording import journal as module
-from engine.recording.inputs import BlockBuilder, InputsDropped, StoredInput
-from engine.recording.journal import LEAD_MS, MAX_INCIDENT_MS, TAIL_MS, InputJournal, read_journal
-from engine.telemetry.records import LogRecord
-from engine.telemetry.samples import MissedScrape
+from engine.agents.recording import journal as module
+from engine.agents.recording.inputs import BlockBuilder, InputsDropped, StoredInput
+from engine.agents.recording.journal import (
+    LEAD_MS,
+    MAX_INCIDENT_MS,
+    TAIL_MS,
+    InputJournal,
+    read_journal,
+)
+from engine.observe.telemetry.records import LogRecord
+from engine.observe.telemetry.samples import MissedScrape
 
 
 @pytest.fixture(autouse=True)

@@ -6,13 +6,13 @@ import socket
 import msgspec
 import pytest
 
-from engine.checks.collector import CheckContext
-from engine.checks.datastores.read.credentials import configured_password
-from engine.checks.model import CheckReport, FindingSeverity
-from engine.checks.plugins.read.plugin import PluginCollector
-from engine.checks.settings import ChecksConfig
-from engine.checks.synthetic.read.flows import FlowCollector
-from engine.host.readings import strand
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.datastores.read.credentials import configured_password
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.checks.plugins.read.plugin import PluginCollector
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.synthetic.read.flows import FlowCollector
+from engine.observe.host.readings import strand
 from engine.server.inspection import Inspection
 from engine.server.recorded_inspection import (
     InspectionRequest,

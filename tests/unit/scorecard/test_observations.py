@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 import main
-from engine.consensus.cluster.findings import OrchestratorFindingKind
-from engine.incidents.replay import read_recording
-from engine.notify.channel import DeliveryAction, Notification
-from engine.notify.json_payload import body_of
-from engine.notify.message import NotificationMessage, NotificationStage
+from engine.observe.fleet.findings import OrchestratorFindingKind
+from engine.outputs.notify.channel import DeliveryAction, Notification
+from engine.outputs.notify.json_payload import body_of
+from engine.outputs.notify.message import NotificationMessage, NotificationStage
+from engine.reports.incidents.replay import read_recording
 from engine.stream.changes import ShownChange, WhatChanged
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.past_incidents import PastIncident

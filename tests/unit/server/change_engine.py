@@ -5,7 +5,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.changes.model import ChangeReadings, ChangeReport, JudgedChange, ServiceState
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.ledger.replay import Replay
@@ -14,10 +13,11 @@ from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Supervisor
 from engine.core.signing import Ed25519Signer
 from engine.core.types import Digest, Submission
+from engine.observe.changes.model import ChangeReadings, ChangeReport, JudgedChange, ServiceState
+from engine.observe.telemetry.change_reports import ChangeReports
 from engine.server.agent.agent_replacement import AgentReplacementManager
 from engine.server.changes.change_intake import ChangeIntake
 from engine.server.changes.change_views import ChangeViews
-from engine.telemetry.change_reports import ChangeReports
 from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, VERIFIER, ClusterHarness
 from tests.example_changes import store
 

@@ -4,12 +4,12 @@ import pytest
 
 from engine.core.codec import encode
 from engine.core.types import AgentProbeReport, ServiceName
-from engine.incidents.views import Projection
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import USERS, LinkObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views import Projection
 from engine.server.engine import Engine
 from engine.stream.state import Health
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import USERS, LinkObservation
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, ClusterHarness
 
 NOW_MS = 1_800_000_000_000

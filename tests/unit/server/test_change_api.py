@@ -7,17 +7,17 @@ from typing import Any
 import aiohttp
 import pytest
 
-from engine.changes.model import ChangeReport, ServiceState
-from engine.changes.store.change_log import ChangeCoverage
 from engine.core.net.access import AccessScope, Grant, ListenConfig
 from engine.core.net.token import load_or_create_token
 from engine.core.types import ChangeKind, ChangeVerdict, Digest
+from engine.observe.changes.model import ChangeReport, ServiceState
+from engine.observe.changes.store.change_log import ChangeCoverage
+from engine.observe.telemetry.adapters.api_request import MAX_API_BODY_BYTES
+from engine.observe.telemetry.adapters.intake import Intake
+from engine.observe.telemetry.adapters.listener import serve_ingest
 from engine.server.changes.change_api import MAX_RECORDS_PER_MINUTE, ChangeApi
 from engine.stream.issued_tokens import IssuedTokens
 from engine.stream.queries import InventoryQuery, QueryFailed
-from engine.telemetry.adapters.api_request import MAX_API_BODY_BYTES
-from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.listener import serve_ingest
 from tests.cluster_harness import MANIFEST
 from tests.example_changes import HEALTHY, INCONCLUSIVE, UNHEALTHY, entry, store
 from tests.unit.server.change_engine import ChangeEngine

@@ -9,25 +9,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.changes import runner
-from engine.changes.history import PartKey
-from engine.changes.model import Change, ChangeReport, ServiceState
-from engine.changes.observer import Observer, Part, PartsReading
-from engine.changes.runner import ChangeRecorder
-from engine.changes.settings import ChangesConfig
-from engine.changes.store.change_log import (
-    DIFF_DROPPED,
-    MIN_KEPT_MS,
-    ChangeLog,
-    find_changes,
-    read_changes,
-)
-from engine.changes.store.stored_tracker import StoredTracker
-from engine.checks.acceptance import ACCEPTED
-from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.codec import encode
 from engine.core.redaction import redact_configuration
@@ -45,13 +28,30 @@ from engine.core.types import (
     ObjectRef,
     ServiceName,
 )
-from engine.incidents.views.coverage import unseen_change_rows
+from engine.observe.changes import runner
+from engine.observe.changes.history import PartKey
+from engine.observe.changes.model import Change, ChangeReport, ServiceState
+from engine.observe.changes.observer import Observer, Part, PartsReading
+from engine.observe.changes.runner import ChangeRecorder
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.store.change_log import (
+    DIFF_DROPPED,
+    MIN_KEPT_MS,
+    ChangeLog,
+    find_changes,
+    read_changes,
+)
+from engine.observe.changes.store.stored_tracker import StoredTracker
+from engine.observe.checks.acceptance import ACCEPTED
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
+from engine.observe.fleet.manifest import FleetStatus, ReleaseChange, ServiceStatus
+from engine.observe.telemetry.samples import ChangesObservation, Observation, StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.coverage import unseen_change_rows
 from engine.server.changes.change_intake import ChangeIntake
 from engine.server.delivery.change_delivery import ChangeSender
 from engine.server.delivery.change_socket import follow_changes, serve_change_socket
 from engine.server.nodes.reports import NodeTelemetryReport, encode_observations, unpack_report
-from engine.telemetry.samples import ChangesObservation, Observation, StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness, charter_with
 from tests.memory_bus import MemoryBus
 

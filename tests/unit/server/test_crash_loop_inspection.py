@@ -4,10 +4,10 @@ import time
 
 import pytest
 
-from engine.checks.model import CheckReport, FindingSeverity
-from engine.checks.settings import ChecksConfig
-from engine.platforms.discovered import DiscoveredService
-from engine.platforms.observed_state import ObservedState
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.platforms.observed_state import ObservedState
 from engine.server import inspection
 
 

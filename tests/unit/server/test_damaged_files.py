@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from engine.changes.store.change_log import open_change_log
 from engine.core.codec import Malformed
 from engine.core.io.sqlite_files import open_or_recreate_database
-from engine.incidents.message_trace import MessageTrace
-from engine.incidents.state_history import StateHistory
-from engine.notify.delivery import DeliveredState
-from engine.notify.engine_status import NotificationStage
-from engine.notify.journal import open_journal
+from engine.observe.changes.store.change_log import open_change_log
+from engine.outputs.notify.delivery import DeliveredState
+from engine.outputs.notify.engine_status import NotificationStage
+from engine.outputs.notify.journal import open_journal
 from engine.remediation.actuator.journal import ActionJournal
 from engine.remediation.resources.executor_store import ExecutorStore
+from engine.reports.incidents.message_trace import MessageTrace
+from engine.reports.incidents.state_history import StateHistory
 from tests.disk_faults import FAULTS, Fault, faulty_disk
 
 PAGE_BYTES = 4096

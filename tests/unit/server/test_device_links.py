@@ -5,7 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.cli import CommandError
-from engine.cli.add_device import choose_device_name, qr_code
+from engine.cli.access.add_device import choose_device_name, qr_code
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.epoch_changes import MAX_DEVICES
 from engine.consensus.cluster.epoch_config import sign_key_claim

@@ -14,7 +14,7 @@ from engine.core.codec import encode
 from engine.core.net.access import ListenConfig
 from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Supervisor
-from engine.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.engine_status import EngineStatusReport
 from engine.server.engine import Engine
 from tests.cluster_harness import AGENTS, CHECKOUT, MANIFEST, ClusterHarness
 from tests.disk_faults import faulty_disk

@@ -16,11 +16,12 @@ from engine.core.codec import encode
 from engine.core.net.access import ListenConfig
 from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Supervisor
-from engine.incidents.recorded_details import DetailKind, read_briefs, read_details
-from engine.incidents.replay import read_recording
-from engine.incidents.state_history import read_state_history
-from engine.incidents.views.summaries import open_incident_summary
-from engine.incidents.views.timelines import IncidentTimelines
+from engine.outputs.summary.impact import ImpactTracker
+from engine.reports.incidents.recorded_details import DetailKind, read_briefs, read_details
+from engine.reports.incidents.replay import read_recording
+from engine.reports.incidents.state_history import read_state_history
+from engine.reports.incidents.views.summaries import open_incident_summary
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from engine.server.engine import Engine
 from engine.server.views.screen_data import ScreenData
 from engine.stream.local_instances import target_of
@@ -36,7 +37,6 @@ from engine.stream.queries import (
 )
 from engine.stream.query_client import ReplayQueries
 from engine.stream.state import ScreenState, SloRow
-from engine.summary.impact import ImpactTracker
 from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 from tests.memory_bus import MemoryBus
 from tests.unit.consensus.ledger.ledger_writer import Notary
@@ -48,7 +48,7 @@ from tests.until import until
 @pytest.fixture(autouse=True)
 def _own_cache(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr("engine.incidents.detail_recorder.INTERVAL_MS", 100)
+    monkeypatch.setattr("engine.reports.incidents.detail_recorder.INTERVAL_MS", 100)
 
 
 @asynccontextmanager

@@ -7,11 +7,11 @@ from engine.core.redaction import redact_example
 from engine.integrations.docker import state as docker
 from engine.integrations.docker.replicas import COMPLETED, DEPENDS_ON, has_quit
 from engine.integrations.systemd.exits import with_purpose
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.walk.errors import decisive_error
+from engine.observe.walk.model import LogLine
 from engine.server.inspection import _keeps_crashing
 from engine.server.walks.failing_work import failing_span_s
-from engine.walk.errors import decisive_error
-from engine.walk.model import LogLine
 from tests.unit.remediation.orchestrators.test_systemd_on_demand import EXITED, look
 
 

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import CommandError, first_operator
-from engine.cli.first_operator import enrol_first
+from engine.cli import CommandError
+from engine.cli.access import first_operator
+from engine.cli.access.first_operator import enrol_first
 from engine.consensus.cluster.catalogues import NEWEST, SECOND, Catalogue
 from engine.consensus.cluster.first_operator import FirstOperatorClaim
 from engine.core.codec import encode

@@ -6,13 +6,13 @@ from contextlib import closing
 import msgspec
 import pytest
 
-from engine.checks.fix_readings import ClientBlock
-from engine.checks.traffic import collectors
-from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.checks.traffic.settings import TrafficConfig
 from engine.config.loader import EngineSettings
 from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer, write_remote_bus
 from engine.core.paths import DataPaths
+from engine.observe.checks.fix_readings import ClientBlock
+from engine.observe.checks.traffic import collectors
+from engine.observe.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.observe.checks.traffic.settings import TrafficConfig
 from engine.server.checks.fleet_hosts import FleetHosts
 from engine.server.nodes.membership import NodeCredentials
 from engine.stream.saved_engines import SavedEngine
@@ -35,7 +35,7 @@ def paths(tmp_path, monkeypatch) -> DataPaths:
 
     monkeypatch.setattr(collectors, "find_block", confirm)
     monkeypatch.setattr(socket, "getaddrinfo", resolve)
-    monkeypatch.setattr("engine.checks.mapping.read.settings.LOOKUP_WAIT_S", 60)
+    monkeypatch.setattr("engine.observe.checks.mapping.read.settings.LOOKUP_WAIT_S", 60)
     paths = DataPaths(tmp_path).make()
     paths.bus.mkdir(exist_ok=True)
     return paths

@@ -22,33 +22,33 @@ from engine.config.loader import (
     with_discovered_workloads,
 )
 from engine.consensus.cluster.fleet_changes import differences, merge_discovered_services
-from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.core.clock import SystemClock
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.paths import DataPaths
 from engine.core.types import AddedWorkload, HostWorkload, Policy, WorkloadsChanged
-from engine.incidents.views.fleet_notices import FleetNotices
-from engine.platforms import definitions
-from engine.platforms.discovered import (
+from engine.observe.fleet.manifest import ReportedFleetStatus, ServiceStatus
+from engine.observe.platforms import definitions
+from engine.observe.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,
     DiscoveryResult,
 )
-from engine.platforms.discovery_options import DiscoveryOptions
-from engine.platforms.observed_state import ObservedState
-from engine.platforms.tool_query import ToolOutput
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.platforms.tool_query import ToolOutput
+from engine.observe.topology.model import DISCOVERY_SUBJECT, Connection, Provenance
+from engine.observe.topology.proxy.model import Address
+from engine.observe.topology.references import References
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
+from engine.reports.incidents.views.fleet_notices import FleetNotices
 from engine.server.checks.machine_monitor import MachineMonitor
 from engine.server.discovery import host_scanner
 from engine.server.discovery.host_fingerprint import Fingerprint, FingerprintReader
 from engine.server.discovery.host_watch import HostWatch
 from engine.server.telemetry.log_sources import LogSources
-from engine.topology.model import DISCOVERY_SUBJECT, Connection, Provenance
-from engine.topology.proxy.model import Address
-from engine.topology.references import References
 from tests.cluster_harness import OPERATOR, ClusterHarness
 from tests.unit.notify.notifier_harness import notifier_harness
 from tests.unit.notify.test_warnings import CHANNELS
@@ -616,7 +616,7 @@ async def test_a_user_unit_is_queried_as_its_owner(host, monkeypatch):
         return (await host.query_tool(*argv)).text
 
     await host.after()
-    monkeypatch.setattr("engine.platforms.tools.tool_stdout", as_owner)
+    monkeypatch.setattr("engine.observe.platforms.tools.tool_stdout", as_owner)
     monkeypatch.setattr(definitions, "query_tool", None)
     host.start("notes", type="systemd", unit="notes.service", user=True, owner="deploy")
     assert "notes" in await host.after()

@@ -22,22 +22,22 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.log_examples import with_log_examples
-from engine.incidents.postmortem.template import DocumentFormat as Document
-from engine.incidents.postmortem.template import render_postmortem
-from engine.incidents.views import Projection
-from engine.incidents.views.situation import troubles
-from engine.notify.engine_status import LOG_LINE, OLD_LOG_LINE, TRACE, EngineStatusReport
+from engine.observe.telemetry import log_example_store
+from engine.observe.telemetry.adapters.log_lines import LogFormat, LogReader
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.ingest import Ingest, Sinks
+from engine.observe.telemetry.log_example_store import FILE_NAME, LogExampleStore, read_examples
+from engine.observe.telemetry.log_examples import LogExample
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.engine_status import LOG_LINE, OLD_LOG_LINE, TRACE, EngineStatusReport
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.log_examples import with_log_examples
+from engine.reports.incidents.postmortem.template import DocumentFormat as Document
+from engine.reports.incidents.postmortem.template import render_postmortem
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.situation import troubles
 from engine.server.views.incident_logs import IncidentLogs
 from engine.stream.state import ScreenState
-from engine.telemetry import log_example_store
-from engine.telemetry.adapters.log_lines import LogFormat, LogReader
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.log_example_store import FILE_NAME, LogExampleStore, read_examples
-from engine.telemetry.log_examples import LogExample
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness
 from tests.console_text import incident_text
 from tests.unit.incidents.postmortem.incident_ledgers import write_ledger

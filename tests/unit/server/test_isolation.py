@@ -10,8 +10,9 @@ from typing import Any
 
 import pytest
 
-from engine.cli import CommandError, fleet
-from engine.cli.doctor_isolation import replaceable_files
+from engine.cli import CommandError
+from engine.cli.doctor.isolation import replaceable_files
+from engine.cli.fleet import command as fleet
 from engine.config.loader import copy_settings, prepare
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
@@ -20,6 +21,7 @@ from engine.core.io.sqlite_files import open_or_recreate_database
 from engine.core.net.token import read_token
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
+from engine.observe.telemetry.adapters.health_tls import Trust, context_for
 from engine.server.data_dir.ownership import (
     give_to_engine_user,
     give_to_process,
@@ -30,7 +32,6 @@ from engine.server.isolation.exchange import FileExchange
 from engine.server.isolation.launcher import command_of
 from engine.server.nodes.bus_servers import BusServers
 from engine.server.nodes.engine_reporter import reporting_key
-from engine.telemetry.adapters.health_tls import Trust, context_for
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 ENGINE, AGENT = 60_001, 60_002

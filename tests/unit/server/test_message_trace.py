@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from engine.core.types import AgentId, AuthorId, TraceEvent
-from engine.incidents import message_trace
-from engine.incidents.message_trace import MAX_NUMBER, MAX_TEXT_LENGTH, MessageTrace
+from engine.reports.incidents import message_trace
+from engine.reports.incidents.message_trace import MAX_NUMBER, MAX_TEXT_LENGTH, MessageTrace
 
 SENDER, RECEIVER = AgentId(AuthorId("detection-1")), AgentId(AuthorId("diagnosis-1"))
 

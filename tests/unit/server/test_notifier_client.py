@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import doctor_instance
-from engine.cli.finding import DoctorStatus
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor import instance as doctor_instance
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import try_lock
-from engine.notify.engine_socket import serve_engine
-from engine.notify.engine_status import (
+from engine.outputs.notify.engine_socket import serve_engine
+from engine.outputs.notify.engine_status import (
     FAILING_CHANNEL,
     FAILING_HANDOVER,
     CurrentUserImpact,

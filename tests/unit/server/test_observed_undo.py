@@ -13,15 +13,15 @@ from pathlib import Path
 
 import pytest
 
-from engine.changes.runner import ChangeRecorder
-from engine.changes.settings import ChangesConfig
-from engine.changes.store.stored_tracker import StoredTracker
-from engine.checks.collector import ServiceTarget
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeInitiator, Digest, OutcomeKind, RevertChange, ServiceName
 from engine.integrations.supervisord.binding import Supervisord
+from engine.observe.changes.runner import ChangeRecorder
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.store.stored_tracker import StoredTracker
+from engine.observe.checks.collector import ServiceTarget
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
@@ -323,10 +323,10 @@ async def test_a_file_that_can_no_longer_be_copied_is_not_overwritten(machine):
 UNPRIVILEGED = """
 import json, os, sys, time
 from pathlib import Path
-from engine.changes.host.launch import HostService
-from engine.changes.read.host.observer import HostObserver
-from engine.changes.tracker import ChangeTracker
-from engine.checks.collector import CheckContext, ServiceTarget
+from engine.observe.changes.host.launch import HostService
+from engine.observe.changes.read.host.observer import HostObserver
+from engine.observe.changes.tracker import ChangeTracker
+from engine.observe.checks.collector import CheckContext, ServiceTarget
 
 observer = HostObserver({"shop": HostService(files=(f"{sys.argv[1]}/*.conf",))})
 tracker = ChangeTracker(b"key", str)

@@ -11,21 +11,21 @@ from itertools import count
 
 import pytest
 
-from engine.changes.machine.permissions import access_digest
-from engine.changes.machine.subjects import HOST
-from engine.changes.read.machine import permissions
-from engine.changes.read.machine.permissions import PermissionObserver
-from engine.changes.runner import ChangeRecorder
-from engine.changes.settings import ChangesConfig
-from engine.changes.store.stored_tracker import StoredTracker
-from engine.changes.undo_risks import PATH_PERMISSIONS
-from engine.checks.collector import ServiceTarget
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeInitiator, OutcomeKind, RevertChange, ServiceName
-from engine.host.users import NOBODY, User
+from engine.observe.changes.machine.permissions import access_digest
+from engine.observe.changes.machine.subjects import HOST
+from engine.observe.changes.read.machine import permissions
+from engine.observe.changes.read.machine.permissions import PermissionObserver
+from engine.observe.changes.runner import ChangeRecorder
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.store.stored_tracker import StoredTracker
+from engine.observe.changes.undo_risks import PATH_PERMISSIONS
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.host.users import NOBODY, User
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
@@ -183,7 +183,7 @@ async def test_a_path_that_is_not_as_planned_is_left_alone(machine, event):
 async def test_a_file_that_a_user_may_have_moved_to_the_path_is_not_opened_up(
     machine, monkeypatch, text, outcome, mode
 ):
-    monkeypatch.setattr("engine.host.users.writer_of", lambda *_: NOBODY)
+    monkeypatch.setattr("engine.observe.host.users.writer_of", lambda *_: NOBODY)
     (other := machine.log.with_name("other")).touch(0o600)
     other.write_text(text)
     other.rename(machine.log)

@@ -26,22 +26,22 @@ from engine.core.types import (
     PlanRequested,
     Submission,
 )
-from engine.incidents.postmortem.builder import build_postmortem
-from engine.incidents.postmortem.collector import IncidentCollector
-from engine.incidents.postmortem.sections import PostmortemSections
-from engine.incidents.proposals import client
-from engine.incidents.proposals.client import ProposalRefusedError, propose_action
-from engine.incidents.proposals.protocol import ProposalResult, ProposalStage
-from engine.incidents.views.briefs import BriefContext, incident_brief
-from engine.incidents.views.situation import troubles
+from engine.outputs.summary.builder import build_summary
+from engine.outputs.summary.impact import ImpactTracker
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.reports.incidents.postmortem.builder import build_postmortem
+from engine.reports.incidents.postmortem.collector import IncidentCollector
+from engine.reports.incidents.postmortem.sections import PostmortemSections
+from engine.reports.incidents.proposals import client
+from engine.reports.incidents.proposals.client import ProposalRefusedError, propose_action
+from engine.reports.incidents.proposals.protocol import ProposalResult, ProposalStage
+from engine.reports.incidents.views.briefs import BriefContext, incident_brief
+from engine.reports.incidents.views.situation import troubles
 from engine.server.operators.command_outcomes import CommandOutcomeTracker
 from engine.server.operators.operator_commands import OperatorCommandRouter
 from engine.server.operators.proposal_intake import ProposalIntake
 from engine.server.operators.request_limits import RequestLimiter
 from engine.stream.commands import Operator
-from engine.summary.builder import build_summary
-from engine.summary.impact import ImpactTracker
 from main import make_parser
 from tests.cluster_harness import (
     CHECKOUT,

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.model import Change
-from engine.changes.store.change_log import read_changes
 from engine.core.types import ChangeKind, InstanceId, RollBack
-from engine.incidents.change_history import logged_changes
+from engine.observe.changes.model import Change
+from engine.observe.changes.store.change_log import read_changes
+from engine.reports.incidents.change_history import logged_changes
 from tests.cluster_harness import PAYMENTS, plan_of
 from tests.example_changes import entry, store
 from tests.unit.server.change_engine import ChangeEngine

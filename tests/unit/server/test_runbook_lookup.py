@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from engine.core.paths import DataPaths
-from engine.incidents.views.incident import incident_row
-from engine.incidents.views.timelines import IncidentTimelines
+from engine.reports.incidents.views.incident import incident_row
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from engine.server.views.runbook_lookup import RunbookLookup
 from engine.stream.state import ScreenState
 from tests.cluster_harness import DIAGNOSIS, ClusterHarness

@@ -7,13 +7,13 @@ import threading
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceFiles, ServiceTarget
-from engine.checks.host.starts import StartOutcome
-from engine.checks.model import CheckReport
+from engine.observe.checks.collector import CheckContext, ServiceFiles, ServiceTarget
+from engine.observe.checks.host.starts import StartOutcome
+from engine.observe.checks.model import CheckReport
+from engine.observe.walk.model import WalkedService
 from engine.server.walks import start_collector
 from engine.server.walks.start_collector import RETEST_MS, StartCollector
 from engine.server.walks.walk_collector import MachineState
-from engine.walk.model import WalkedService
 
 CLIENT = (
     "import socket, sys; link = socket.create_connection(('127.0.0.1', int(sys.argv[1]))); input()"

@@ -1,7 +1,7 @@
 """A node is upgraded before its engine, which rejects the unknown fields of a status."""
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.lifecycle import ContainerHealth, ProcessLifecycle, ProcessLifecycleState
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
 from engine.server.nodes import reports
 
 

@@ -9,19 +9,20 @@ from contextlib import contextmanager
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.datastores.queues import BUSY_CONSUMER, STUCK_CONSUMER
-from engine.checks.datastores.read.worker_activity import WorkerActivity
-from engine.checks.evidence.read.store import SnapshotStore
-from engine.checks.model import (
+from engine.core.clock import SystemClock
+from engine.core.types import FaultKind, OutcomeKind, RemediationPlan, StepExecuted
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.datastores.queues import BUSY_CONSUMER, STUCK_CONSUMER
+from engine.observe.checks.datastores.read.worker_activity import WorkerActivity
+from engine.observe.checks.evidence.read.store import SnapshotStore
+from engine.observe.checks.model import (
     CheckedObject,
     CheckFinding,
     CheckReport,
     CollectorStatus,
     FindingSeverity,
 )
-from engine.core.clock import SystemClock
-from engine.core.types import FaultKind, OutcomeKind, RemediationPlan, StepExecuted
+from engine.observe.topology.health import Availability, WorkHealth, WorkKind
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.server.actuator.worker_restarts import (
@@ -30,7 +31,6 @@ from engine.server.actuator.worker_restarts import (
     WorkerRestartGuard,
 )
 from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
-from engine.topology.health import Availability, WorkHealth, WorkKind
 from tests.cluster_harness import PAYMENTS, restart
 from tests.unit.remediation.actuator.fake_orchestrator import Machine, certify
 

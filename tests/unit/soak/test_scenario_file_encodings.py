@@ -5,7 +5,7 @@ from argparse import ArgumentParser
 import pytest
 
 from engine.config.loader import EngineSettings
-from lab.cli.day import _load_scenarios, add_arguments
+from lab.cli.soak import _load_scenarios, add_arguments
 from tests.cluster_harness import MANIFEST
 
 

@@ -5,10 +5,10 @@ import re
 import pytest
 
 from engine.config.loader import EngineSettings, ProbeConfig
-from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.codec import Malformed
 from engine.core.types import ServiceName
 from engine.integrations.supervisord.binding import Supervisord
+from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
 from lab.soak.scenarios import (
     BuiltinSoakScenario,
     CustomSoakScenario,

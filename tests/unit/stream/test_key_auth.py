@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.cli.operator_client import OperatorClient
+from engine.cli.common.operator_client import OperatorClient
 from engine.consensus.cluster.operator_requests import PolicyStatusRequest
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed

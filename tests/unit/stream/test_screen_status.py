@@ -14,9 +14,15 @@ from controlroom.shared.incidents import DisplayedIncident
 from controlroom.shared.store import MAX_STARTING_ATTEMPTS, LinkStatus, ScreenStore
 from controlroom.window import detail_cards
 from controlroom.window.cards import card_text, incident_card
-from engine.incidents.postmortem.impact import incident_start_ms
-from engine.incidents.views.briefs import _diff
-from engine.incidents.views.log_tail import LogTails
+from engine.observe.telemetry.adapters.log_lines import LogFormat, read
+from engine.observe.telemetry.logs import TemplateCounter
+from engine.outputs.summary.formatting import capitalize_first
+from engine.outputs.web.incident_page import PageExtras, incident_page, view_of_row
+from engine.outputs.web.overview_page import overview_page
+from engine.outputs.web.service_page import _with_traceback_levels
+from engine.reports.incidents.postmortem.impact import incident_start_ms
+from engine.reports.incidents.views.briefs import _diff
+from engine.reports.incidents.views.log_tail import LogTails
 from engine.stream.briefs import IncidentBrief
 from engine.stream.changes import ShownChange, WhatChanged, with_short_paths
 from engine.stream.connection import ReconnectPending
@@ -42,12 +48,6 @@ from engine.stream.state import (
     WorkRow,
 )
 from engine.stream.system_map import site_note, status_of
-from engine.summary.formatting import capitalize_first
-from engine.telemetry.adapters.log_lines import LogFormat, read
-from engine.telemetry.logs import TemplateCounter
-from engine.web.incident_page import PageExtras, incident_page, view_of_row
-from engine.web.overview_page import overview_page
-from engine.web.service_page import _with_traceback_levels
 
 T = 1_800_000_000_000
 DB = ServiceRow("db", Health.OK, "", 1, 0, 0, 0)

@@ -1,7 +1,7 @@
 """Out-of-order updates of one alert: a resolved alert does not fire again, but a new occurrence does."""
 
-from engine.telemetry.alert_order import MAX_REMEMBERED, REMEMBERED_MS, AlertOrder
-from engine.telemetry.records import AlertRecord
+from engine.observe.telemetry.alert_order import MAX_REMEMBERED, REMEMBERED_MS, AlertOrder
+from engine.observe.telemetry.records import AlertRecord
 
 NOW_MS = 1_800_000_000_000
 

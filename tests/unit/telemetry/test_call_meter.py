@@ -6,20 +6,20 @@ from collections import Counter
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.agents.detect.detection import anomalies
-from engine.consensus.cluster.fleet_manifest import (
+from engine.agents.planning.detect.detection import anomalies
+from engine.core.types import ServiceName, SignalKind
+from engine.observe.fleet.manifest import (
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
-from engine.core.types import ServiceName, SignalKind
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.calls.lateness import MIN_WAIT_MS as LAG_MS
-from engine.telemetry.calls.meter import SPANS_SILENT_MS, CallMeter
-from engine.telemetry.records import SpanKind, TraceSpan
-from engine.telemetry.samples import LinkObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.calls.lateness import MIN_WAIT_MS as LAG_MS
+from engine.observe.telemetry.calls.meter import SPANS_SILENT_MS, CallMeter
+from engine.observe.telemetry.records import SpanKind, TraceSpan
+from engine.observe.telemetry.samples import LinkObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 START_MS = 1_800_000_000_000
 KINDS = {

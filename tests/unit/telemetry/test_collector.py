@@ -11,12 +11,12 @@ import pytest
 from aiohttp import web
 
 from chaos.fleet.collector import Collector
-from engine.consensus.cluster.fleet_manifest import Endpoints, FleetStatus, ServiceEndpoints
 from engine.core.clock import SystemClock
 from engine.core.types import ServiceName
-from engine.telemetry.prometheus import MAX_PAGE_BYTES
-from engine.telemetry.samples import HealthCheckResult, LogObservation, Observation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import Endpoints, FleetStatus, ServiceEndpoints
+from engine.observe.telemetry.prometheus import MAX_PAGE_BYTES
+from engine.observe.telemetry.samples import HealthCheckResult, LogObservation, Observation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, SimulatedShop
 
 pytestmark = pytest.mark.usefixtures("fast_time")

@@ -2,14 +2,14 @@
 
 import pytest
 
-from engine.checks.model import CheckReport
-from engine.checks.settings import ChecksConfig
 from engine.config.loader import EngineSettings
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.telemetry.samples import ChecksObservation
+from engine.observe.topology.model import Site, SystemMap
 from engine.server.telemetry.live_telemetry import FIRST_MAP_WAIT_S, LiveTelemetrySources
-from engine.telemetry.samples import ChecksObservation
-from engine.topology.model import Site, SystemMap
 
 CLOCK, MAPPED = SystemClock(), ChecksConfig(host=False)
 

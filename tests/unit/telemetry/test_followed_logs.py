@@ -8,14 +8,14 @@ import pytest
 from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import SystemClock
 from engine.core.types import ServiceName
+from engine.observe.telemetry.adapters.log_lines import LogFormat, LogReader, read
+from engine.observe.telemetry.followed_logs import FollowedLog, FollowedLogs
+from engine.observe.telemetry.logs import Tail, TemplateCounter
+from engine.observe.telemetry.records import LogRecord
+from engine.observe.telemetry.samples import LogObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.source_register import SourceRegister
 from engine.server.telemetry.log_sources import LogSources
-from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
-from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
-from engine.telemetry.logs import Tail, TemplateCounter
-from engine.telemetry.records import LogRecord
-from engine.telemetry.samples import LogObservation
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.telemetry.source_register import SourceRegister
 from tests.cluster_harness import MANIFEST
 
 AT = b"2026-05-27T01:50:36.912345678Z"

@@ -11,10 +11,10 @@ import pytest
 from engine.config.loader import EngineSettings, IngestConfig
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
+from engine.observe.telemetry.records import Batch, LogRecord
+from engine.observe.telemetry.samples import AlertObservation, LogObservation
+from engine.observe.telemetry.sender_token import agent_token, sender_token
 from engine.server.telemetry.live_telemetry import LiveTelemetrySources
-from engine.telemetry.records import Batch, LogRecord
-from engine.telemetry.samples import AlertObservation, LogObservation
-from engine.telemetry.sender_token import agent_token, sender_token
 from tests.until import until
 
 ALERT = {

@@ -1,11 +1,11 @@
 """The general tables that are assembled from the integrations."""
 
-from engine.telemetry.known_causes import CAUSES
-from engine.telemetry.log_patterns import LOG_PATTERNS
-from engine.telemetry.metric_conventions import all_of, any_of
-from engine.telemetry.promql.families import find_families
-from engine.telemetry.promql.naming import store_kind
-from engine.telemetry.promql.reading import EXPORTERS
+from engine.observe.telemetry.known_causes import CAUSES
+from engine.observe.telemetry.log_patterns import LOG_PATTERNS
+from engine.observe.telemetry.metric_conventions import all_of, any_of
+from engine.observe.telemetry.promql.families import find_families
+from engine.observe.telemetry.promql.naming import store_kind
+from engine.observe.telemetry.promql.reading import EXPORTERS
 
 
 def test_ingress_metrics_are_preferred_by_rank_and_not_by_the_alphabet():

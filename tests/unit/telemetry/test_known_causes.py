@@ -8,10 +8,10 @@ from functools import partial
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import LogFormat, read
-from engine.telemetry.known_causes import CAUSES, cause_in, dependency_in
-from engine.telemetry.logs import TemplateCounter
-from engine.telemetry.probe_failures import TLS_CAUSES
+from engine.observe.telemetry.adapters.log_lines import LogFormat, read
+from engine.observe.telemetry.known_causes import CAUSES, cause_in, dependency_in
+from engine.observe.telemetry.logs import TemplateCounter
+from engine.observe.telemetry.probe_failures import TLS_CAUSES
 
 TELLING = {
     # Databases and permissions

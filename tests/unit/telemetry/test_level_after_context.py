@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import LogFormat, read
+from engine.observe.telemetry.adapters.log_lines import LogFormat, read
 
 LINES = """
 warning 2026-12-22T03:20:01.123Z pid=12 tid=gnqk class=ReportWorker jid=4f9d2c1e8b7a6d5c4b3a2f1e elapsed=0.31 WARN: the report could not be sent

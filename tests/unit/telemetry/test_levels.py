@@ -2,18 +2,18 @@
 
 from pathlib import Path
 
+from engine.agents.symptoms.forecasts import forecasts
 from engine.config.loader import EngineSettings, MetricLimitConfig
-from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import ServiceName, SignalKind
+from engine.observe.fleet.manifest import Manifest, Objective, ServiceSpec
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.observations_to_records import records_of
+from engine.observe.telemetry.records import MetricKind, MetricPoint
+from engine.observe.telemetry.samples import Observation, UsageObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.server.telemetry.live_telemetry import LiveTelemetrySources
-from engine.symptoms.forecasts import forecasts
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.observations_to_records import records_of
-from engine.telemetry.records import MetricKind, MetricPoint
-from engine.telemetry.samples import Observation, UsageObservation
-from engine.telemetry.sliding_window import SlidingWindow
 
 ORDERS = ServiceName("orders")
 FLEET = Manifest(

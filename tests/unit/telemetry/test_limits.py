@@ -6,21 +6,33 @@ import json
 import pytest
 
 from engine.core.io.bounded_json import JsonLimitExceeded
-from engine.telemetry import known_causes, templates
-from engine.telemetry.adapters import alertmanager, log_lines, otlp, otlp_spans, prometheus_api
-from engine.telemetry.adapters.cloudwatch import MAX_ALARM_VALUES, alarm_in
-from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES
-from engine.telemetry.adapters.otlp import MAX_PARTS, MAX_RECORDS, MAX_ROWS, MAX_VALUES, OtlpSignal
-from engine.telemetry.adapters.prometheus_api import Query
-from engine.telemetry.adapters.raw_request import (
+from engine.observe.telemetry import known_causes, templates
+from engine.observe.telemetry.adapters import (
+    alertmanager,
+    log_lines,
+    otlp,
+    otlp_spans,
+    prometheus_api,
+)
+from engine.observe.telemetry.adapters.cloudwatch import MAX_ALARM_VALUES, alarm_in
+from engine.observe.telemetry.adapters.log_lines import MAX_LINE_BYTES
+from engine.observe.telemetry.adapters.otlp import (
+    MAX_PARTS,
+    MAX_RECORDS,
+    MAX_ROWS,
+    MAX_VALUES,
+    OtlpSignal,
+)
+from engine.observe.telemetry.adapters.prometheus_api import Query
+from engine.observe.telemetry.adapters.raw_request import (
     MAX_UNPACKED_BYTES,
     IngestRejection,
     RawIngestRequest,
     read,
 )
-from engine.telemetry.logs import TemplateCounter
-from engine.telemetry.prometheus import TextReader
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.logs import TemplateCounter
+from engine.observe.telemetry.prometheus import TextReader
+from engine.observe.telemetry.service_names import ServiceNames
 from tests.parser_limits import assert_held_at_its_limit
 
 AT = (1_700_000_000_000_000_000).to_bytes(8, "little")

@@ -15,16 +15,16 @@ from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.logs import follow, kubectl_logs
 from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.logs import journalctl
+from engine.observe.telemetry import log_commands
+from engine.observe.telemetry.actuator_logs import log_of_actuator
+from engine.observe.telemetry.adapters.log_lines import LogFormat
+from engine.observe.telemetry.followed_logs import FollowedLog, FollowedLogs
+from engine.observe.telemetry.log_commands import CommandLog
+from engine.observe.telemetry.records import LogRecord
+from engine.observe.telemetry.source_register import SourceRegister
 from engine.server.telemetry import shared_log
 from engine.server.telemetry.log_socket import serve_log_socket
 from engine.server.telemetry.log_sources import LogSources
-from engine.telemetry import log_commands
-from engine.telemetry.actuator_logs import log_of_actuator
-from engine.telemetry.adapters.log_lines import LogFormat
-from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
-from engine.telemetry.log_commands import CommandLog
-from engine.telemetry.records import LogRecord
-from engine.telemetry.source_register import SourceRegister
 from tests.until import until
 
 JOURNAL = """#!/bin/sh

@@ -5,8 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from engine.telemetry.log_rotation import SCAN_EVERY_POLLS, RotatingTail, current_file, tail_of
-from engine.telemetry.logs import Tail
+from engine.observe.telemetry.log_rotation import (
+    SCAN_EVERY_POLLS,
+    RotatingTail,
+    current_file,
+    tail_of,
+)
+from engine.observe.telemetry.logs import Tail
 
 
 def append(path: Path, line: str) -> None:

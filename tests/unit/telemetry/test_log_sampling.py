@@ -4,11 +4,11 @@ from unittest.mock import patch
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import LogFormat, LogReader
-from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
-from engine.telemetry.log_sampling import LogSampler
-from engine.telemetry.logs import Tail
-from engine.telemetry.source_register import SourceRegister
+from engine.observe.telemetry.adapters.log_lines import LogFormat, LogReader
+from engine.observe.telemetry.followed_logs import FollowedLog, FollowedLogs
+from engine.observe.telemetry.log_sampling import LogSampler
+from engine.observe.telemetry.logs import Tail
+from engine.observe.telemetry.source_register import SourceRegister
 
 ERROR = b"OSError: [Errno 28] No space left on device"
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.logs import (
+from engine.observe.telemetry.logs import (
     MAX_LINE_BYTES,
     MAX_POLL_BYTES,
     MAX_TEMPLATE_CHARACTERS,

@@ -4,16 +4,16 @@ from itertools import pairwise
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.types import ServiceName
+from engine.observe.fleet.manifest import (
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
-from engine.core.types import ServiceName
-from engine.telemetry.calls.meter import CallMeter
-from engine.telemetry.records import MetricKind, MetricPoint, SpanKind, TraceSpan
-from engine.telemetry.samples import LinkObservation
+from engine.observe.telemetry.calls.meter import CallMeter
+from engine.observe.telemetry.records import MetricKind, MetricPoint, SpanKind, TraceSpan
+from engine.observe.telemetry.samples import LinkObservation
 
 START_S = 1_800_000_000
 FLEET = Manifest(

@@ -8,12 +8,12 @@ from engine.config.loader import read_settings
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.incidents.views.coverage import source_rows
+from engine.observe.telemetry.adapters import alertmanager, otlp, prometheus_api
+from engine.observe.telemetry.adapters.prometheus_settings import Query
+from engine.observe.telemetry.source_register import SourceRegister
+from engine.reports.incidents.views.coverage import source_rows
 from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 from engine.stream.state import Health
-from engine.telemetry.adapters import alertmanager, otlp, prometheus_api
-from engine.telemetry.adapters.prometheus_settings import Query
-from engine.telemetry.source_register import SourceRegister
 
 NOW_MS = 2 * 10**12
 

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from engine.telemetry.adapters import alertmanager, otlp, prometheus_api
-from engine.telemetry.adapters.prometheus_settings import Query
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.adapters import alertmanager, otlp, prometheus_api
+from engine.observe.telemetry.adapters.prometheus_settings import Query
+from engine.observe.telemetry.service_names import ServiceNames
 
 
 def fleet():

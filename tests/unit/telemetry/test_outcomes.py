@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.telemetry.calls.outcomes import failed
+from engine.observe.telemetry.calls.outcomes import failed
 
 
 @pytest.mark.parametrize(

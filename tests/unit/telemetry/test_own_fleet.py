@@ -6,21 +6,20 @@ from pathlib import Path
 from structlog.testing import capture_logs
 
 from engine.config.loader import EngineSettings, MetricLimitConfig
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.clock import SystemClock
+from engine.core.paths import DataPaths
+from engine.core.types import ServiceName, SignalKind
+from engine.observe.fleet.manifest import (
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
-from engine.core.clock import SystemClock
-from engine.core.paths import DataPaths
-from engine.core.types import ServiceName, SignalKind
-from engine.server.telemetry.live_telemetry import LiveTelemetrySources
-from engine.telemetry import recording
-from engine.telemetry.buffer import TelemetryBuffer, buffer_time_range
-from engine.telemetry.history import History
-from engine.telemetry.recorder import export_recording
-from engine.telemetry.records import (
+from engine.observe.telemetry import recording
+from engine.observe.telemetry.buffer import TelemetryBuffer, buffer_time_range
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recorder import export_recording
+from engine.observe.telemetry.records import (
     AlertRecord,
     LogRecord,
     MetricKind,
@@ -29,13 +28,14 @@ from engine.telemetry.records import (
     SpanKind,
     TraceSpan,
 )
-from engine.telemetry.samples import (
+from engine.observe.telemetry.samples import (
     AlertObservation,
     LinkObservation,
     LogObservation,
     Observation,
     UsageObservation,
 )
+from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 
 AT_MS = 1_800_000_000_000
 AT = AT_MS / 1_000

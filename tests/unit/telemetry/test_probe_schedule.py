@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from engine.telemetry.probe_schedule import FOLLOW_UPS, REQUEST_TIMEOUT_MS, address_of
-from engine.telemetry.samples import HealthCheckResult
+from engine.observe.telemetry.probe_schedule import FOLLOW_UPS, REQUEST_TIMEOUT_MS, address_of
+from engine.observe.telemetry.samples import HealthCheckResult
 from tests.unit.telemetry.virtual_visits import PAGE, Site, Swarm, well
 
 WELL, UNWELL, REFUSED, SILENT = (

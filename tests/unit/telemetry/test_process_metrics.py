@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.types import SignalKind
-from engine.telemetry.process_metrics import EVERY_MS, ProcessSampler
+from engine.observe.telemetry.process_metrics import EVERY_MS, ProcessSampler
 
 NOW_MS = 1_800_000_000_000
 

@@ -3,7 +3,12 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.prometheus import MAX_LABELS, MAX_LINE_BYTES, MAX_PAGE_BYTES, TextReader
+from engine.observe.telemetry.prometheus import (
+    MAX_LABELS,
+    MAX_LINE_BYTES,
+    MAX_PAGE_BYTES,
+    TextReader,
+)
 
 WANTED = frozenset({"a_total", "b_bucket"})
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.telemetry.history import MetricSeries
-from engine.telemetry.rates import MIN_SAMPLES, Rates, as_rate_series
-from engine.telemetry.records import MetricPoint
+from engine.observe.telemetry.history import MetricSeries
+from engine.observe.telemetry.rates import MIN_SAMPLES, Rates, as_rate_series
+from engine.observe.telemetry.records import MetricPoint
 
 STEP_S = 10.0
 

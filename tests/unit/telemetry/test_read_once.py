@@ -4,14 +4,14 @@ from collections.abc import Iterable, Sequence
 
 import pytest
 
-from engine.agents.detecting_window import create_window
-from engine.analysis.detection.detector import AnomalyDetector
-from engine.telemetry.active_anomalies import ActiveAnomaly
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.history import History
-from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
-from engine.telemetry.samples import LogObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.agents.analysis.detection.detector import AnomalyDetector
+from engine.agents.planning.detecting_window import create_window
+from engine.observe.telemetry.active_anomalies import ActiveAnomaly
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import LogObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.little_system import CALLS, END_S, SERVICES, STEP_S, ServiceFailure, records
 from tests.lived_run import FLEET
 

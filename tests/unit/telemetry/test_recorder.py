@@ -5,15 +5,15 @@ from pathlib import Path
 import pytest
 
 from engine.cli.record import parse_timestamp
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
 from engine.core.codec import Malformed
 from engine.core.types import ServiceName
-from engine.telemetry import recording
-from engine.telemetry.buffer import MAX_PER_SECOND, TelemetryBuffer, buffer_time_range
-from engine.telemetry.observations_to_records import records_of
-from engine.telemetry.recorder import export_recording
-from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
-from engine.telemetry.samples import (
+from engine.observe.fleet.manifest import FleetStatus, ReleaseChange, ServiceStatus
+from engine.observe.telemetry import recording
+from engine.observe.telemetry.buffer import MAX_PER_SECOND, TelemetryBuffer, buffer_time_range
+from engine.observe.telemetry.observations_to_records import records_of
+from engine.observe.telemetry.recorder import export_recording
+from engine.observe.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import (
     HealthCheckResult,
     HealthObservation,
     LinkObservation,

@@ -10,8 +10,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from engine.core.codec import Malformed
-from engine.telemetry.recording import find, known_at_s, read
-from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from engine.observe.telemetry.recording import find, known_at_s, read
+from engine.observe.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from tests.recordings import log, span, write_lines, write_recording
 
 GOOD = [(0.0, "a", "cpu", 1.0), (60.0, "a", "cpu", 2.0)]

@@ -12,15 +12,15 @@ import msgspec
 import pytest
 
 from engine.core.codec import Malformed
-from engine.telemetry import recording
-from engine.telemetry.buffer import (
+from engine.observe.telemetry import recording
+from engine.observe.telemetry.buffer import (
     MAX_PER_SECOND,
     MAX_PIECE_BYTES,
     BufferedSecond,
     TelemetryBuffer,
     read_buffer,
 )
-from engine.telemetry.recording import (
+from engine.observe.telemetry.recording import (
     HEADER,
     LOGS,
     MAX_CALLS,
@@ -29,7 +29,7 @@ from engine.telemetry.recording import (
     SPANS,
     read,
 )
-from engine.telemetry.records import MetricPoint
+from engine.observe.telemetry.records import MetricPoint
 from tests.parser_limits import assert_held_at_its_limit
 
 ZEROS = gzip.compress(b" " * (1 << 20))

@@ -3,17 +3,17 @@
 import asyncio
 from pathlib import Path
 
-from engine.telemetry.adapters.raw_request import RawIngestRequest, read
-from engine.telemetry.provenance import DIRECT_TTL_MS, DirectSenders
-from engine.telemetry.records import AlertRecord, LogRecord, TraceSpan
-from engine.telemetry.relay import (
+from engine.observe.telemetry.adapters.raw_request import RawIngestRequest, read
+from engine.observe.telemetry.provenance import DIRECT_TTL_MS, DirectSenders
+from engine.observe.telemetry.records import AlertRecord, LogRecord, TraceSpan
+from engine.observe.telemetry.relay import (
     MAX_ALERTS,
     MAX_WAITING_BYTES,
     IngestRelay,
     RelayQueue,
     receive_relayed,
 )
-from engine.telemetry.shedding import Budget
+from engine.observe.telemetry.shedding import Budget
 from tests.until import until
 
 ALERT = RawIngestRequest("/alertmanager", True, "identity", b'{"version":"4","alerts":[]}')

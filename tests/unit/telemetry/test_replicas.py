@@ -1,7 +1,7 @@
 """Counters of the same metric from several replicas are summed into one series."""
 
-from engine.telemetry.records import MetricKind, MetricPoint
-from engine.telemetry.replicas import ReplicaSums
+from engine.observe.telemetry.records import MetricKind, MetricPoint
+from engine.observe.telemetry.replicas import ReplicaSums
 
 
 def counter(at_s: float, value: float, source: str, metric: str = "errors") -> MetricPoint:

@@ -6,7 +6,7 @@ import pytest
 
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.telemetry.sender_token import sender_token
+from engine.observe.telemetry.sender_token import sender_token
 
 TOKEN = "s" * 40
 

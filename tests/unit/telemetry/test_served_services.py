@@ -4,10 +4,10 @@ from itertools import pairwise
 
 import pytest
 
-from engine.checks.model import CheckReport, RequestTotals
-from engine.telemetry.probe_schedule import CheckScheduler, RotationSlot, SendCheckRequest
-from engine.telemetry.samples import HealthCheckResult
-from engine.telemetry.served_services import ServedServices
+from engine.observe.checks.model import CheckReport, RequestTotals
+from engine.observe.telemetry.probe_schedule import CheckScheduler, RotationSlot, SendCheckRequest
+from engine.observe.telemetry.samples import HealthCheckResult
+from engine.observe.telemetry.served_services import ServedServices
 
 
 def served_after(*totals, at_ms):

@@ -2,12 +2,12 @@
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
 from engine.core.types import ServiceName
-from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.records import LogRecord
-from engine.telemetry.samples import LogObservation, Observation
-from engine.telemetry.service_names import MAX_CACHED, ServiceNames
+from engine.observe.fleet.manifest import Manifest, Objective, ServiceSpec
+from engine.observe.telemetry.ingest import Ingest, Sinks
+from engine.observe.telemetry.records import LogRecord
+from engine.observe.telemetry.samples import LogObservation, Observation
+from engine.observe.telemetry.service_names import MAX_CACHED, ServiceNames
 
 NAMES = ServiceNames(["order-service", "payments", "shop-tax", "shoptax", "10001"])
 

@@ -3,7 +3,7 @@
 import pytest
 
 from engine.core.truncate import truncate_log_line
-from engine.telemetry.severity import (
+from engine.observe.telemetry.severity import (
     HIGH_SEVERITY,
     LOW_SEVERITY,
     WARNING_SEVERITY,
@@ -11,7 +11,7 @@ from engine.telemetry.severity import (
     looks_like_failure,
     severity_rank,
 )
-from engine.telemetry.templates import TemplateMiner, mask_variables
+from engine.observe.telemetry.templates import TemplateMiner, mask_variables
 
 
 @pytest.mark.parametrize(

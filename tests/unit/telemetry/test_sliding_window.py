@@ -2,15 +2,15 @@
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.types import (
     InstanceId,
     ServiceName,
 )
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.prometheus import TextReader
-from engine.telemetry.records import MetricPoint
-from engine.telemetry.samples import (
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.prometheus import TextReader
+from engine.observe.telemetry.records import MetricPoint
+from engine.observe.telemetry.samples import (
     LINK_METRICS,
     SERVICE_METRICS,
     USERS,
@@ -22,9 +22,9 @@ from engine.telemetry.samples import (
     ServiceMetricsObservation,
     StatusObservation,
 )
-from engine.telemetry.scrapes import links_in, service_in, status_in
-from engine.telemetry.series import RETENTION_MS, LinkSeries
-from engine.telemetry.sliding_window import (
+from engine.observe.telemetry.scrapes import links_in, service_in, status_in
+from engine.observe.telemetry.series import RETENTION_MS, LinkSeries
+from engine.observe.telemetry.sliding_window import (
     MAX_ANSWERS,
     MAX_LOG_ROWS,
     MAX_MISSES,

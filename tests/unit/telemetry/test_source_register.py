@@ -3,15 +3,15 @@
 from pathlib import Path
 
 from engine.core.types import DropReason
-from engine.incidents.views.coverage import silent_sources, source_rows
+from engine.observe.telemetry.adapters.log_lines import LogFormat
+from engine.observe.telemetry.followed_logs import FollowedLog, FollowedLogs
+from engine.observe.telemetry.logs import Tail
+from engine.observe.telemetry.records import Batch, LogRecord, MetricPoint
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.shedding import OVERLOAD_MESSAGE
+from engine.observe.telemetry.source_register import RECENT_DROP_MS, SourceRegister
+from engine.reports.incidents.views.coverage import silent_sources, source_rows
 from engine.stream.state import Health
-from engine.telemetry.adapters.log_lines import LogFormat
-from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
-from engine.telemetry.logs import Tail
-from engine.telemetry.records import Batch, LogRecord, MetricPoint
-from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.shedding import OVERLOAD_MESSAGE
-from engine.telemetry.source_register import RECENT_DROP_MS, SourceRegister
 
 NOW_MS = 1_800_000_000_000
 NAMES = ServiceNames(["orders", "payments"])

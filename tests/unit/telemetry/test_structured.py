@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.structured import structured_message
-from engine.telemetry.templates import mask_variables
+from engine.observe.telemetry.structured import structured_message
+from engine.observe.telemetry.templates import mask_variables
 
 LINES = {
     '{"severity":"error","message":"cannot convert","order":7}': "ERROR: cannot convert",

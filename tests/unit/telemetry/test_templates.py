@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.templates import MAX_TEMPLATES, TemplateMiner, mask_variables
+from engine.observe.telemetry.templates import MAX_TEMPLATES, TemplateMiner, mask_variables
 
 
 def test_lines_of_one_kind_share_a_template() -> None:

@@ -2,9 +2,9 @@
 
 import random
 
-from engine.telemetry.records import TraceSpan
-from engine.telemetry.span_join import GRACE_S, Edge, Operation
-from engine.telemetry.traces import OperationCall, TraceStatistics
+from engine.observe.telemetry.records import TraceSpan
+from engine.observe.telemetry.span_join import GRACE_S, Edge, Operation
+from engine.observe.telemetry.traces import OperationCall, TraceStatistics
 
 
 def trace(number: int, at_s: float) -> list[TraceSpan]:

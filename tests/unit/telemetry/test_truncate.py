@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.core.truncate import truncate_log_line, truncate_middle
-from engine.telemetry.logs import MAX_TEMPLATE_CHARACTERS, mask_failure
+from engine.observe.telemetry.logs import MAX_TEMPLATE_CHARACTERS, mask_failure
 
 NGINX = "2026/12/22 03:00:11 [error] 123#123: *45 "
 PHP = (

@@ -3,12 +3,10 @@
 import msgspec
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.types import ServiceName
-from engine.incidents.views.questions import MAX_OPEN_QUESTIONS, UnknownNameQuestions
-from engine.stream.state import QuestionRow
-from engine.telemetry.adapters.raw_request import RawIngestRequest, read
-from engine.telemetry.records import (
+from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.telemetry.adapters.raw_request import RawIngestRequest, read
+from engine.observe.telemetry.records import (
     AlertRecord,
     Batch,
     LogRecord,
@@ -17,9 +15,11 @@ from engine.telemetry.records import (
     SpanKind,
     TraceSpan,
 )
-from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.source_register import SourceRegister
-from engine.telemetry.unknown_services import MAX_CHARACTERS, MAX_UNKNOWN_SERVICES
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.source_register import SourceRegister
+from engine.observe.telemetry.unknown_services import MAX_CHARACTERS, MAX_UNKNOWN_SERVICES
+from engine.reports.incidents.views.questions import MAX_OPEN_QUESTIONS, UnknownNameQuestions
+from engine.stream.state import QuestionRow
 
 PAGES = {"api": "http://127.0.0.1:8001/healthz", "web": "http://127.0.0.1:8002/"}
 

@@ -5,14 +5,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from random import Random
 
-from engine.telemetry.probe_schedule import (
+from engine.observe.telemetry.probe_schedule import (
     CancelCheckRequest,
     CheckCompletion,
     CheckScheduler,
     RotationSlot,
     SendCheckRequest,
 )
-from engine.telemetry.samples import HealthCheckResult
+from engine.observe.telemetry.samples import HealthCheckResult
 
 LOOK_MS = 250
 TICK_MS = 50

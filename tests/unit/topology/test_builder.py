@@ -3,13 +3,13 @@
 import msgspec
 import pytest
 
-from engine.checks.mapping.externals import external_findings, external_health
-from engine.checks.sites.targets import page_targets
-from engine.checks.traffic_readings import PeerWait, ServiceSockets
-from engine.topology.builder import FORGET_AFTER_MS, MapMemory, build_map, known_connections
-from engine.topology.mentions import mentioned_addresses, mentioned_sockets
-from engine.topology.model import Host, Listener, Service
-from engine.topology.proxy.model import (
+from engine.observe.checks.mapping.externals import external_findings, external_health
+from engine.observe.checks.sites.targets import page_targets
+from engine.observe.checks.traffic_readings import PeerWait, ServiceSockets
+from engine.observe.topology.builder import FORGET_AFTER_MS, MapMemory, build_map, known_connections
+from engine.observe.topology.mentions import mentioned_addresses, mentioned_sockets
+from engine.observe.topology.model import Host, Listener, Service
+from engine.observe.topology.proxy.model import (
     Address,
     Binding,
     Location,
@@ -17,8 +17,8 @@ from engine.topology.proxy.model import (
     RouteKind,
     VirtualHost,
 )
-from engine.topology.readings import Network, ServiceReading
-from engine.topology.tree import tree_lines, tree_of
+from engine.observe.topology.readings import Network, ServiceReading
+from engine.observe.topology.tree import tree_lines, tree_of
 
 MACHINE = Network(1, frozenset({"192.0.2.1"}))
 PAYMENTS = Address("198.51.100.7", 443)

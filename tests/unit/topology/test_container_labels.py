@@ -4,7 +4,7 @@ import pytest
 
 from engine.integrations.docker.compose_files import defined_services
 from engine.integrations.traefik.configuration import parse
-from engine.topology.proxy.directives import ConfigSource, Container
+from engine.observe.topology.proxy.directives import ConfigSource, Container
 
 FLAGS = (
     "--providers.docker.exposedbydefault=false",

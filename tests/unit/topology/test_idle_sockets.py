@@ -5,11 +5,11 @@ import sys
 
 import pytest
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.mapping.read import settings
-from engine.checks.mapping.read.services import ServiceReader, SocketSample
-from engine.topology.builder import MapMemory, build_map
-from engine.topology.model import Host
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.mapping.read import settings
+from engine.observe.checks.mapping.read.services import ServiceReader, SocketSample
+from engine.observe.topology.builder import MapMemory, build_map
+from engine.observe.topology.model import Host
 
 LISTEN = "import socket as s, sys; it = s.socket(s.AF_UNIX); it.bind(sys.argv[1]); it.listen(); print(flush=True); input()"
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.topology.mentions import mentioned_addresses
+from engine.observe.topology.mentions import mentioned_addresses
 
 
 @pytest.mark.parametrize(

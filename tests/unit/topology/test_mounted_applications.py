@@ -4,9 +4,9 @@ import time
 
 import pytest
 
-from engine.checks.sites.targets import page_targets
-from engine.topology.proxy import contents
-from engine.topology.tree import tree_of
+from engine.observe.checks.sites.targets import page_targets
+from engine.observe.topology.proxy import contents
+from engine.observe.topology.tree import tree_of
 from tests.unit.topology.test_builder import build, reading
 from tests.unit.topology.test_proxy_config import MAIN, read
 from tests.unit.topology.test_proxy_routes import routes
@@ -58,7 +58,7 @@ def test_a_php_handler_on_another_host_needs_no_local_files(tmp_path):
 
 
 def test_new_php_files_add_the_route_and_their_loss_keeps_it_for_a_while(tmp_path, monkeypatch):
-    monkeypatch.setattr("engine.topology.proxy.files.CLOCK_TICK_NS", -1)
+    monkeypatch.setattr("engine.observe.topology.proxy.files.CLOCK_TICK_NS", -1)
     apache(tmp_path, "")
     (tmp_path / "www/app").symlink_to("/blog")
     assert PATTERN in reread(tmp_path)

@@ -3,20 +3,28 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.mapping.externals import external_findings
-from engine.checks.network.targets import probe_targets
-from engine.checks.traffic.sites import ProxySites
-from engine.checks.traffic.upstreams import Upstream
-from engine.checks.traffic_readings import PeerWait, ServiceSockets
 from engine.config.node_calls import missing_node_calls
-from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
-from engine.topology.announcements import announcement_of
-from engine.topology.builder import MapMemory, build_map
-from engine.topology.model import Connection, Host, Listener, Provenance, Service, Site, SystemMap
-from engine.topology.nodes import combined
-from engine.topology.peers import Announcement, Endpoint, Peers, within_limits
-from engine.topology.proxy.model import Address, ProxyConfig
-from engine.topology.readings import ServiceReading
+from engine.observe.checks.mapping.externals import external_findings
+from engine.observe.checks.network.targets import probe_targets
+from engine.observe.checks.traffic.sites import ProxySites
+from engine.observe.checks.traffic.upstreams import Upstream
+from engine.observe.checks.traffic_readings import PeerWait, ServiceSockets
+from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.topology.announcements import announcement_of
+from engine.observe.topology.builder import MapMemory, build_map
+from engine.observe.topology.model import (
+    Connection,
+    Host,
+    Listener,
+    Provenance,
+    Service,
+    Site,
+    SystemMap,
+)
+from engine.observe.topology.nodes import combined
+from engine.observe.topology.peers import Announcement, Endpoint, Peers, within_limits
+from engine.observe.topology.proxy.model import Address, ProxyConfig
+from engine.observe.topology.readings import ServiceReading
 from tests.unit.topology.test_builder import MACHINE, PAYMENTS, calls, reading, site
 
 ANY = "0.0.0.0"

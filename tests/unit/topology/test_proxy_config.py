@@ -5,8 +5,8 @@ import os
 import pytest
 
 from engine.integrations.nginx.configuration import COMBINED
-from engine.topology.proxy.model import AccessLog, Binding
-from engine.topology.proxy.read import read_config
+from engine.observe.topology.proxy.model import AccessLog, Binding
+from engine.observe.topology.proxy.read import read_config
 
 MAIN = "etc/nginx/nginx.conf"
 

@@ -6,16 +6,16 @@ import subprocess
 
 import pytest
 
-from engine.changes.host.servers import SERVERS, check_arguments, server_of
-from engine.checks.traffic.blocking import address_rule, agent_rule
-from engine.checks.traffic.conventions import TRAFFIC
-from engine.checks.traffic.read.processes import web_server_of
 from engine.core.integrations import Role, integration_of, integrations, integrations_with
 from engine.integrations.docker.validators import validation_command
 from engine.integrations.systemd.selection import Package, UnitFacts, reason_to_omit
-from engine.platforms.health_checks import is_proxy
-from engine.topology.proxy.programs import PROXIES, program_named
-from engine.topology.proxy.read import config_of_processes
+from engine.observe.changes.host.servers import SERVERS, check_arguments, server_of
+from engine.observe.checks.traffic.blocking import address_rule, agent_rule
+from engine.observe.checks.traffic.conventions import TRAFFIC
+from engine.observe.checks.traffic.read.processes import web_server_of
+from engine.observe.platforms.health_checks import is_proxy
+from engine.observe.topology.proxy.programs import PROXIES, program_named
+from engine.observe.topology.proxy.read import config_of_processes
 from tests.programs import installed
 
 

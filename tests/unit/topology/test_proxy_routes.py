@@ -6,7 +6,7 @@ from socketserver import UnixStreamServer
 
 import pytest
 
-from engine.topology.proxy.model import Address, Binding
+from engine.observe.topology.proxy.model import Address, Binding
 from tests.replayed import record, replay
 from tests.unit.topology.test_proxy_config import MAIN, read
 from tests.unit.topology.test_real_routes import serving
@@ -105,7 +105,7 @@ def test_a_configuration_is_parsed_again_only_after_a_change(tmp_path, monkeypat
     for name, port, ports in (("a", 81, [81]), ("b", 82, [81, 82]), ("a", 83, [83, 82])):
         found = read(tmp_path, {f"sites/{name}": f"server {{ listen {port}; }}"})
         assert [it.bindings[0].port for it in found.hosts] == ports
-    monkeypatch.setattr("engine.topology.proxy.files.CLOCK_TICK_NS", -1)
+    monkeypatch.setattr("engine.observe.topology.proxy.files.CLOCK_TICK_NS", -1)
     assert read(tmp_path, {}) is found
     (tmp_path / "sites/a").unlink()
     assert len(read(tmp_path, {}).hosts) == 1
@@ -162,7 +162,7 @@ def test_a_labelled_container_is_an_upstream_also_while_it_is_stopped(tmp_path, 
 
     text = "providers: {docker: {endpoint: 'unix:///docker.sock', network: web, exposedByDefault: false}}"
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("engine.topology.proxy.containers.TIMEOUT_S", 60)
+    monkeypatch.setattr("engine.observe.topology.proxy.containers.TIMEOUT_S", 60)
     with serving(UnixStreamServer("docker.sock", Docker)):
         [host] = read(tmp_path, {"traefik.yml": text}, "traefik").hosts
         assert (host.names, routes(host)) == (("a.test", "www.a.test"), {"/": "10.1.0.2:81"})

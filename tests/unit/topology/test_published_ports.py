@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.topology.model import Listener, PortState, Service, Site
-from engine.topology.proxy.model import Address
-from engine.topology.published_ports import with_port_states
-from engine.topology.readings import Network, ServiceReading
+from engine.observe.topology.model import Listener, PortState, Service, Site
+from engine.observe.topology.proxy.model import Address
+from engine.observe.topology.published_ports import with_port_states
+from engine.observe.topology.readings import Network, ServiceReading
 
 
 def state(ports, last="", host="::", taken=(), **fields):

@@ -6,9 +6,9 @@ from contextlib import closing
 
 import pytest
 
-from engine.topology.proxy.audience import Audience
-from engine.topology.proxy.read import config_of_processes
-from engine.topology.routing import route_for
+from engine.observe.topology.proxy.audience import Audience
+from engine.observe.topology.proxy.read import config_of_processes
+from engine.observe.topology.routing import route_for
 from tests.unit.topology.test_real_proxies import MODULES, NGINX, wait_until
 from tests.unit.topology.test_real_routes import CADDYFILE, running, values
 

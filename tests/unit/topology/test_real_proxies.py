@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.synthetic.read.certificates import CertificateCollector
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.settings import TrafficConfig
-from engine.host.http_exchange import client_context
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.synthetic.read.certificates import CertificateCollector
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.host.http_exchange import client_context
 from tests.programs import installed, require
 from tests.unit.checks.synthetic.servers import issue, presenting
 
@@ -102,7 +102,7 @@ def test_a_log_of_any_name_and_layout_is_read_by_site(context):
 
 
 def test_the_certificate_of_each_site_is_checked(context, monkeypatch):
-    monkeypatch.setattr("engine.checks.synthetic.read.tls.TIMEOUT_S", 60)
+    monkeypatch.setattr("engine.observe.checks.synthetic.read.tls.TIMEOUT_S", 60)
     result = CertificateCollector([], None, is_site_tls=False).collect(context)
     assert {(it.check, it.object.name) for it in result.findings} == {
         ("certificate.expired", "b.test"),
@@ -112,7 +112,7 @@ def test_the_certificate_of_each_site_is_checked(context, monkeypatch):
 
 
 def test_a_certificate_that_had_expired_before_monitoring_began_is_a_warning(context, monkeypatch):
-    monkeypatch.setattr("engine.checks.synthetic.read.tls.TIMEOUT_S", 60)
+    monkeypatch.setattr("engine.observe.checks.synthetic.read.tls.TIMEOUT_S", 60)
     collector = CertificateCollector([], None, is_site_tls=False)
     for later_ms in (0, 60_000):
         result = collector.collect(
@@ -125,7 +125,7 @@ def test_a_certificate_that_had_expired_before_monitoring_began_is_a_warning(con
 
 @pytest.mark.programs("nginx")
 def test_a_certificate_is_read_behind_the_proxy_protocol(tmp_path, monkeypatch):
-    monkeypatch.setattr("engine.checks.synthetic.read.tls.TIMEOUT_S", 60)
+    monkeypatch.setattr("engine.observe.checks.synthetic.read.tls.TIMEOUT_S", 60)
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = free.getsockname()
     (tmp_path / "a.test").mkdir()

@@ -10,8 +10,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from engine.topology.proxy.read import config_of_processes
-from engine.topology.routing import route_for
+from engine.observe.topology.proxy.read import config_of_processes
+from engine.observe.topology.routing import route_for
 from tests.programs import require
 from tests.unit.topology.test_real_proxies import MODULES, NGINX, wait_until
 

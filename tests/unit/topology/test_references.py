@@ -2,10 +2,10 @@
 
 from msgspec.structs import replace
 
-from engine.topology.model import Listener, Service
-from engine.topology.proxy.model import Address
-from engine.topology.readings import ServiceReading
-from engine.topology.references import CALLED_WITHIN_MS, References, references_in
+from engine.observe.topology.model import Listener, Service
+from engine.observe.topology.proxy.model import Address
+from engine.observe.topology.readings import ServiceReading
+from engine.observe.topology.references import CALLED_WITHIN_MS, References, references_in
 from tests.unit.topology.test_builder import MACHINE, build, local, proxy, reading, site
 
 DEAD = ServiceReading(service=Service("app"))

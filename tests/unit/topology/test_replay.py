@@ -10,19 +10,19 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.mapping.collectors import MapCollector
-from engine.checks.sites.collectors import SiteCollector
-from engine.checks.synthetic.read.certificates import CertificateCollector
-from engine.checks.synthetic.read.heartbeats import JobFileCollector
-from engine.checks.synthetic.settings import HeartbeatConfig
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.read.files import OpenFile, file_at
-from engine.checks.traffic.read.sockets import SocketCollector
-from engine.checks.traffic.read.worker import LOG_PARSER
-from engine.checks.traffic.settings import TrafficConfig
-from engine.host.readings import as_strand
-from engine.host.waits import finished_within, is_set_within
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.mapping.collectors import MapCollector
+from engine.observe.checks.sites.collectors import SiteCollector
+from engine.observe.checks.synthetic.read.certificates import CertificateCollector
+from engine.observe.checks.synthetic.read.heartbeats import JobFileCollector
+from engine.observe.checks.synthetic.settings import HeartbeatConfig
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.read.files import OpenFile, file_at
+from engine.observe.checks.traffic.read.sockets import SocketCollector
+from engine.observe.checks.traffic.read.worker import LOG_PARSER
+from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.host.readings import as_strand
+from engine.observe.host.waits import finished_within, is_set_within
 from tests.replayed import record, replay, replayed
 from tests.unit.checks.sites.test_real_sites import server  # noqa: F401
 from tests.unit.checks.synthetic import test_flows
@@ -47,8 +47,8 @@ def single_run(given):
 
 
 def test_sites_logs_and_certificates_replay_after_a_run_has_filled_the_caches(context, monkeypatch):  # noqa: F811
-    monkeypatch.setattr("engine.checks.synthetic.read.tls.TIMEOUT_S", 60)
-    monkeypatch.setattr("engine.checks.sites.collectors.LOGS_WAIT_S", 60)
+    monkeypatch.setattr("engine.observe.checks.synthetic.read.tls.TIMEOUT_S", 60)
+    monkeypatch.setattr("engine.observe.checks.sites.collectors.LOGS_WAIT_S", 60)
     single_run(context)
 
     (system_map, results), recording = record(lambda: single_run(context))

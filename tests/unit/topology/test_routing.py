@@ -5,9 +5,9 @@ import re
 
 import pytest
 
-from engine.topology.patterns import search_pattern
-from engine.topology.proxy.model import MAX_LOCATIONS
-from engine.topology.routing import route_for
+from engine.observe.topology.patterns import search_pattern
+from engine.observe.topology.proxy.model import MAX_LOCATIONS
+from engine.observe.topology.routing import route_for
 from tests.unit.topology.test_builder import build, proxy
 from tests.unit.topology.test_proxy_config import MAIN, read
 

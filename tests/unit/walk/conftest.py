@@ -7,5 +7,5 @@ import pytest
 def resolver(monkeypatch):
     """The addresses by host name. Any other name has none."""
     names = {"a.test": ("192.0.2.1",)}
-    monkeypatch.setattr("engine.walk.read.system._look_up", lambda it: names.get(it, ()))
+    monkeypatch.setattr("engine.observe.walk.read.system._look_up", lambda it: names.get(it, ()))
     return names

@@ -5,17 +5,17 @@ import time
 
 import pytest
 
-from engine.checks.model import CheckReport
-from engine.checks.sites.collectors import ProbedSite, SiteCollector
-from engine.checks.sites.history import ProbeHistory, ProbeResult
-from engine.checks.sites.targets import PageTarget
-from engine.checks.sites.visitors import proven_ms
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.sites.collectors import ProbedSite, SiteCollector
+from engine.observe.checks.sites.history import ProbeHistory, ProbeResult
+from engine.observe.checks.sites.targets import PageTarget
+from engine.observe.checks.sites.visitors import proven_ms
+from engine.observe.topology.health import Availability, SiteHealth
+from engine.observe.topology.model import Route, Site, SystemMap
+from engine.observe.topology.proxy.model import Address, RouteKind
+from engine.observe.walk.model import Response, WalkedService
+from engine.observe.walk.read.system import LocalSystem
 from engine.server.walks.machine_walks import run_walks
-from engine.topology.health import Availability, SiteHealth
-from engine.topology.model import Route, Site, SystemMap
-from engine.topology.proxy.model import Address, RouteKind
-from engine.walk.model import Response, WalkedService
-from engine.walk.read.system import LocalSystem
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_beyond_the_probe import requests
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.

@@ -11,26 +11,26 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport
-from engine.checks.sites.targets import PageTarget
-from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
 from engine.core.codec import Malformed
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.sites.targets import PageTarget
+from engine.observe.checks.traffic.request_samples import LoggedRequest, RequestSample
+from engine.observe.topology.health import Availability, SiteHealth
+from engine.observe.topology.model import Route, Site, SystemMap
+from engine.observe.topology.proxy.model import Address, RouteKind
+from engine.observe.walk.errors import decisive_error
+from engine.observe.walk.inquiry import Inquiry, Symptom
+from engine.observe.walk.log_times import dated
+from engine.observe.walk.logged_failures import logged_failure
+from engine.observe.walk.model import FailedVisits, WalkedService
+from engine.observe.walk.printing import walk_lines, without_quotes
+from engine.observe.walk.read.changes import changed_files
+from engine.observe.walk.read.holders import awaited_lock
+from engine.observe.walk.read.managers import failed_managers
+from engine.observe.walk.read.system import LocalSystem
+from engine.observe.walk.visits import failed_visits
+from engine.observe.walk.walker import walk_service, walk_site
 from engine.server.walks.machine_walks import run_walks
-from engine.topology.health import Availability, SiteHealth
-from engine.topology.model import Route, Site, SystemMap
-from engine.topology.proxy.model import Address, RouteKind
-from engine.walk.errors import decisive_error
-from engine.walk.inquiry import Inquiry, Symptom
-from engine.walk.log_times import dated
-from engine.walk.logged_failures import logged_failure
-from engine.walk.model import FailedVisits, WalkedService
-from engine.walk.printing import walk_lines, without_quotes
-from engine.walk.read.changes import changed_files
-from engine.walk.read.holders import awaited_lock
-from engine.walk.read.managers import failed_managers
-from engine.walk.read.system import LocalSystem
-from engine.walk.visits import failed_visits
-from engine.walk.walker import walk_service, walk_site
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
 
@@ -87,7 +87,7 @@ def test_without_failed_visits_only_a_new_problem_counts(host, monkeypatch):
         f"PHP Warning: include({page}): Failed to open stream: Permission denied\n"
     )
     assert host.walk().cause.object.name == str(page)
-    monkeypatch.setattr("engine.walk.paths.NEW_S", -1)
+    monkeypatch.setattr("engine.observe.walk.paths.NEW_S", -1)
     walk = host.walk()
     assert (walk.state, walk.cause) == (Availability.UP, None)
 
@@ -283,7 +283,7 @@ def test_a_crash_loop_is_suspected_for_a_port_on_which_nothing_listens(host, mon
         "app": WalkedService(name="app", pids=(host.pid,), log_files=(str(host.log),)),
     }
     for limit_s, is_named in ((3_600, True), (0, False)):
-        monkeypatch.setattr("engine.walk.inquiry.RESTARTING_S", limit_s)
+        monkeypatch.setattr("engine.observe.walk.inquiry.RESTARTING_S", limit_s)
         cause = walk_site(PageTarget(site, "/", route), services, LocalSystem(services, 60)).cause
         assert (cause.is_confirmed, "Cannot find module" in cause.summary) == (False, is_named)
 
@@ -390,7 +390,7 @@ def test_a_static_page_that_was_just_cut_off_is_an_outage(host, monkeypatch):
 
     assert walk(b"<html><p>We build</p></html>").state is Availability.UP
     assert walk(b"<html><p>We").cause.object.name == str(index)
-    monkeypatch.setattr("engine.walk.suspects.NEW_S", 0)
+    monkeypatch.setattr("engine.observe.walk.suspects.NEW_S", 0)
     assert walk(b"<html><p>We").state is Availability.UP
 
 

@@ -2,16 +2,16 @@
 
 import asyncio
 
-from engine.checks.model import CheckedObject
+from engine.observe.checks.model import CheckedObject
+from engine.observe.topology.health import Availability
+from engine.observe.walk.model import Cause, Step, StepResult, Walk
+from engine.observe.walk.printing import walk_lines
 from engine.server.diagnostics.walk_crossing import (
     MAX_HOPS,
     continue_walk,
     on_node,
     without_log_lines,
 )
-from engine.topology.health import Availability
-from engine.walk.model import Cause, Step, StepResult, Walk
-from engine.walk.printing import walk_lines
 
 APP, DB = "10.0.0.2:8000", "10.0.0.3:5432"
 STOPPED = Cause(True, CheckedObject("service", "db"), "db was stopped.", "systemctl start db")

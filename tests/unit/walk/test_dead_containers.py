@@ -4,12 +4,16 @@ import pytest
 
 from engine.core.exit_codes import OOM_KILL
 from engine.integrations.docker import walk
-from engine.topology.proxy.container_records import ContainerRecord, ContainerState, NetworkLink
-from engine.topology.proxy.model import Address
-from engine.walk.container_services import with_container_calls, with_records
-from engine.walk.model import WalkedService
-from engine.walk.read.remote import FleetSystem
-from engine.walk.walker import walk_service
+from engine.observe.topology.proxy.container_records import (
+    ContainerRecord,
+    ContainerState,
+    NetworkLink,
+)
+from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.container_services import with_container_calls, with_records
+from engine.observe.walk.model import WalkedService
+from engine.observe.walk.read.remote import FleetSystem
+from engine.observe.walk.walker import walk_service
 
 UNRESOLVED = "fatal: dial tcp: lookup {} on 127.0.0.11:53: no such host"
 

@@ -1,7 +1,7 @@
 """A walk stops asking a daemon that hangs, and reports the logs as unread."""
 
 from engine.integrations.docker import walk
-from engine.walk.model import WalkedService
+from engine.observe.walk.model import WalkedService
 
 STOPPED = [WalkedService(name=it, is_running=False, containers=(it,)) for it in ("web", "db")]
 

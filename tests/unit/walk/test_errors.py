@@ -4,9 +4,15 @@ import errno
 
 import pytest
 
-from engine.topology.proxy.model import Address
-from engine.walk.errors import decisive_error, errors_in, names_address, quoted, without_callees
-from engine.walk.relevance import unsurvived_first
+from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.errors import (
+    decisive_error,
+    errors_in,
+    names_address,
+    quoted,
+    without_callees,
+)
+from engine.observe.walk.relevance import unsurvived_first
 
 PYTHON = """\
 [WARNING] could not load the optional cache

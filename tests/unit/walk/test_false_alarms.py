@@ -6,16 +6,16 @@ import socket
 import msgspec
 import pytest
 
-from engine.checks.traffic.request_samples import LoggedRequest, RequestSample
-from engine.host.local import ProgramOutput
-from engine.topology.health import Availability
-from engine.topology.proxy.model import Address
-from engine.walk.model import FailedVisits, PathProblem, PathTest, WalkedService
-from engine.walk.paths import path_cause
-from engine.walk.read import logs
-from engine.walk.read.system import LocalSystem
-from engine.walk.visits import failed_visits
-from engine.walk.walker import walk_service
+from engine.observe.checks.traffic.request_samples import LoggedRequest, RequestSample
+from engine.observe.host.local import ProgramOutput
+from engine.observe.topology.health import Availability
+from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.model import FailedVisits, PathProblem, PathTest, WalkedService
+from engine.observe.walk.paths import path_cause
+from engine.observe.walk.read import logs
+from engine.observe.walk.read.system import LocalSystem
+from engine.observe.walk.visits import failed_visits
+from engine.observe.walk.walker import walk_service
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
 

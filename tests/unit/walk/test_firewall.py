@@ -6,19 +6,19 @@ from ipaddress import ip_address
 
 import pytest
 
-from engine.changes.read.machine.firewall import program_output
-from engine.host.effects import ProgramTest, is_declared
-from engine.walk.firewall import (
+from engine.observe.changes.read.machine.firewall import program_output
+from engine.observe.host.effects import ProgramTest, is_declared
+from engine.observe.walk.firewall import (
     MAX_RULES,
     Packet,
     find_blocking_rule,
     parse_iptables,
     parse_nftables,
 )
-from engine.walk.inquiry import Inquiry, Symptom
-from engine.walk.model import WalkedService
-from engine.walk.read.firewall import blocking_rule
-from engine.walk.read.system import LocalSystem
+from engine.observe.walk.inquiry import Inquiry, Symptom
+from engine.observe.walk.model import WalkedService
+from engine.observe.walk.read.firewall import blocking_rule
+from engine.observe.walk.read.system import LocalSystem
 from tests.programs import require
 
 LOOPBACK = ip_address("127.0.0.1")

@@ -8,17 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.model import CheckReport
-from engine.checks.settings import ChecksConfig
 from engine.core.codec import Malformed
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.topology.health import Availability
+from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.model import Walk, WalkedService
+from engine.observe.walk.read.system import LocalSystem
+from engine.observe.walk.repairs import Barrier, access_repair
 from engine.server import inspection
 from engine.server.walks.machine_walks import run_walks
-from engine.topology.health import Availability
-from engine.topology.proxy.model import Address
-from engine.walk.model import Walk, WalkedService
-from engine.walk.read.system import LocalSystem
-from engine.walk.repairs import Barrier, access_repair
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
 
@@ -105,7 +105,7 @@ def test_an_upstream_on_localhost_may_listen_only_on_ipv6(host):
 
 def test_a_name_is_reachable_if_any_of_its_addresses_is(host, monkeypatch):
     names = {"app.test": ("127.0.0.2", "127.0.0.1")}
-    monkeypatch.setattr("engine.walk.read.system.read_hosts_file", lambda _: names)
+    monkeypatch.setattr("engine.observe.walk.read.system.read_hosts_file", lambda _: names)
     with socket.create_server(("127.0.0.1", 0)) as server:
         host.status, host.upstream = 404, Address("app.test", server.getsockname()[1])
         assert host.walk().state is Availability.UNKNOWN

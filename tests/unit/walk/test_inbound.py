@@ -6,13 +6,13 @@ from ipaddress import ip_address
 
 import pytest
 
-from engine.topology.model import Site
-from engine.topology.proxy.model import Address
-from engine.walk.firewall import Packet, parse_iptables
-from engine.walk.inbound import Passage, Receivers, judge_inbound
-from engine.walk.model import StepResult
-from engine.walk.read.firewall import inbound_passage
-from engine.walk.read.visitors import check_visitor_firewall
+from engine.observe.topology.model import Site
+from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.firewall import Packet, parse_iptables
+from engine.observe.walk.inbound import Passage, Receivers, judge_inbound
+from engine.observe.walk.model import StepResult
+from engine.observe.walk.read.firewall import inbound_passage
+from engine.observe.walk.read.visitors import check_visitor_firewall
 from tests.unit.walk.test_firewall import chain, load, namespace
 
 __all__ = ["namespace"]
@@ -114,7 +114,7 @@ def test_a_rule_is_suspected_only_where_dns_sends_visitors(namespace, rule, name
 @pytest.mark.usefixtures("visits")
 def test_rules_that_cannot_be_read_are_not_open(namespace, monkeypatch):
     install(namespace, chain("accept"))
-    monkeypatch.setattr("engine.changes.read.machine.firewall.TOOL_TIMEOUT_S", 0)
+    monkeypatch.setattr("engine.observe.changes.read.machine.firewall.TOOL_TIMEOUT_S", 0)
     found = check_visitor_firewall(SITE, namespace.pid, [OWN], (80,), {})
     assert (found.step.result, found.cause) == (StepResult.UNKNOWN, None)
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from engine.checks.collector import CheckContext
-from engine.checks.model import CheckedObject, CheckReport
-from engine.checks.sites.catalogue import DENIED_PATH
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.model import CheckedObject, CheckReport
+from engine.observe.checks.sites.catalogue import DENIED_PATH
+from engine.observe.topology.health import Availability, SiteHealth
+from engine.observe.walk.model import Cause, Step, StepResult, Walk
 from engine.server.walks import walk_collector
 from engine.server.walks.walk_collector import MachineState, WalkCollector
-from engine.topology.health import Availability, SiteHealth
-from engine.walk.model import Cause, Step, StepResult, Walk
 
 SHOP, WIKI = SITES = ("shop.test", "wiki.test")
 SHARED = Cause(True, CheckedObject("path", "/run/db"), "", services=("db",), check=DENIED_PATH.id)

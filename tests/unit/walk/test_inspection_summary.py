@@ -2,13 +2,13 @@
 
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport
-from engine.checks.printing import overall_status, report_lines
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.printing import overall_status, report_lines
+from engine.observe.topology.health import Availability, SiteHealth
+from engine.observe.topology.model import Listener, Route, Service, Site, SystemMap
+from engine.observe.topology.proxy.model import Address, RouteKind
+from engine.observe.walk.model import Walk
 from engine.server.inspection import _unrequested, _with_verdicts
-from engine.topology.health import Availability, SiteHealth
-from engine.topology.model import Listener, Route, Service, Site, SystemMap
-from engine.topology.proxy.model import Address, RouteKind
-from engine.walk.model import Walk
 
 
 def test_a_site_that_a_walk_has_found_down_is_not_listed_as_undecided():

@@ -3,17 +3,17 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, Collector, CollectorResult
-from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
-from engine.checks.tracking import ReportBuilder
 from engine.core.installation import COMMAND
+from engine.observe.checks.collector import CheckContext, Collector, CollectorResult
+from engine.observe.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
+from engine.observe.checks.tracking import ReportBuilder
+from engine.observe.telemetry.check_results import CheckResults
+from engine.observe.topology.health import Availability, SiteHealth
+from engine.observe.topology.model import Route, Site, SystemMap
+from engine.observe.topology.proxy.model import Address, RouteKind
+from engine.observe.walk.model import WalkedService
+from engine.outputs.summary.findings import reported_finding
 from engine.server.walks.walk_collector import MachineState, WalkCollector
-from engine.summary.findings import reported_finding
-from engine.telemetry.check_results import CheckResults
-from engine.topology.health import Availability, SiteHealth
-from engine.topology.model import Route, Site, SystemMap
-from engine.topology.proxy.model import Address, RouteKind
-from engine.walk.model import WalkedService
 from tests.unit.agents.checked_site import FLEET
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.

@@ -6,16 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.host.read import cgroups
-from engine.host.users import NOBODY
 from engine.integrations.systemd import walk as systemd_walk
-from engine.topology.proxy.model import Address
-from engine.walk.inquiry import Inquiry, Symptom
-from engine.walk.model import ChangedFile, StepResult, WalkedService
-from engine.walk.read import confinement
-from engine.walk.read.changes import ServiceRun, changed_files
-from engine.walk.read.system import LocalSystem
-from engine.walk.walker import walk_service
+from engine.observe.checks.host.read import cgroups
+from engine.observe.host.users import NOBODY
+from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.inquiry import Inquiry, Symptom
+from engine.observe.walk.model import ChangedFile, StepResult, WalkedService
+from engine.observe.walk.read import confinement
+from engine.observe.walk.read.changes import ServiceRun, changed_files
+from engine.observe.walk.read.system import LocalSystem
+from engine.observe.walk.walker import walk_service
 from tests.programs import installed
 from tests.unit.host.test_sandbox import needs_sandbox
 from tests.unit.walk import test_walks

@@ -7,16 +7,16 @@ import time
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.model import CheckedObject, CheckReport
-from engine.checks.sites.catalogue import BLOCKED_CONNECTION
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.model import CheckedObject, CheckReport
+from engine.observe.checks.sites.catalogue import BLOCKED_CONNECTION
+from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.inquiry import Inquiry, Symptom
+from engine.observe.walk.model import Cause, PathProblem, PathTest, StepResult, WalkedService
+from engine.observe.walk.read.platforms import WALK_PLATFORMS, OutputLine, WalkPlatform
+from engine.observe.walk.read.remote import FleetSystem
+from engine.observe.walk.walker import walk_service
 from engine.server.walks.walked_services import described, walk_inputs
-from engine.topology.proxy.model import Address
-from engine.walk.inquiry import Inquiry, Symptom
-from engine.walk.model import Cause, PathProblem, PathTest, StepResult, WalkedService
-from engine.walk.read.platforms import WALK_PLATFORMS, OutputLine, WalkPlatform
-from engine.walk.read.remote import FleetSystem
-from engine.walk.walker import walk_service
 
 DATABASE = Address("db.cloud.test", 5432)
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.host.as_user import holds_for
-from engine.host.users import NOBODY, User
 from engine.integrations.systemd import walk_starts
-from engine.walk.read import barriers
-from engine.walk.repairs import access_repair
+from engine.observe.host.as_user import holds_for
+from engine.observe.host.users import NOBODY, User
+from engine.observe.walk.read import barriers
+from engine.observe.walk.repairs import access_repair
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
 

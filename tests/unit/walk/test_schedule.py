@@ -2,7 +2,13 @@
 
 from itertools import pairwise
 
-from engine.walk.schedule import BUDGET_PERMILLE, BURST_MS, MAX_GAP_MS, MIN_GAP_MS, WalkSchedule
+from engine.observe.walk.schedule import (
+    BUDGET_PERMILLE,
+    BURST_MS,
+    MAX_GAP_MS,
+    MIN_GAP_MS,
+    WalkSchedule,
+)
 
 START_MS, HOUR_MS, CPU_MS = 10**9, 3_600_000, 800
 

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from engine.integrations.docker.unused_volumes import find_unused_volume
-from engine.topology.proxy.container_records import ContainerMount, ContainerRecord
+from engine.observe.topology.proxy.container_records import ContainerMount, ContainerRecord
 
 
 @pytest.mark.parametrize(

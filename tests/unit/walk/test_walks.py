@@ -12,21 +12,21 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.model import CheckReport
-from engine.checks.sites.targets import PageTarget
 from engine.core.codec import Malformed
-from engine.host.logs import read_log
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.sites.targets import PageTarget
+from engine.observe.host.logs import read_log
+from engine.observe.topology.health import Availability
+from engine.observe.topology.model import Route, Site, SystemMap
+from engine.observe.topology.proxy.model import Address, RouteKind
+from engine.observe.walk.model import WalkedService
+from engine.observe.walk.printing import walk_lines
+from engine.observe.walk.read.changes import _state_files, changed_files
+from engine.observe.walk.read.logs import MAX_BYTES
+from engine.observe.walk.read.system import LocalSystem
+from engine.observe.walk.walker import walk_service, walk_site
 from engine.server.walks.machine_walks import run_walks
 from engine.server.walks.walked_services import walk_inputs
-from engine.topology.health import Availability
-from engine.topology.model import Route, Site, SystemMap
-from engine.topology.proxy.model import Address, RouteKind
-from engine.walk.model import WalkedService
-from engine.walk.printing import walk_lines
-from engine.walk.read.changes import _state_files, changed_files
-from engine.walk.read.logs import MAX_BYTES
-from engine.walk.read.system import LocalSystem
-from engine.walk.walker import walk_service, walk_site
 from tests.programs import require
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can test as another user")
@@ -277,7 +277,9 @@ def test_a_closed_connection_leads_to_an_unmapped_backend(machine, is_contacted,
 
 
 def test_a_file_of_an_unknown_format_names_the_next_hop(tmp_path, monkeypatch):
-    monkeypatch.setattr("engine.checks.mapping.read.settings.SETTINGS_DIRECTORY", str(tmp_path))
+    monkeypatch.setattr(
+        "engine.observe.checks.mapping.read.settings.SETTINGS_DIRECTORY", str(tmp_path)
+    )
     (rules := tmp_path / "cache.rules").write_text("to http://127.0.0.1:8080\nsee http://a.test\n")
     with subprocess.Popen(
         ["/bin/cat", rules, "-"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={}

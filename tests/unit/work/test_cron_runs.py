@@ -5,14 +5,14 @@ import os
 
 import pytest
 
-from engine.checks.model import FindingSeverity
 from engine.integrations.cron import scheduled_jobs as cron
 from engine.integrations.cron.log import CronMessage
 from engine.integrations.cron.read.daemon import Daemon
 from engine.integrations.cron.tables import entries_in
-from engine.work.jobs import JobMemory, judge_job
-from engine.work.model import MAX_RUNS
-from engine.work.read import jobs
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.work.jobs import JobMemory, judge_job
+from engine.observe.work.model import MAX_RUNS
+from engine.observe.work.read import jobs
 
 USER = getpass.getuser()
 

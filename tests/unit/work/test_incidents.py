@@ -1,14 +1,14 @@
 """The incident of a failing job hides no later problem of its machine."""
 
-from engine.checks.host.disks import FILLING as DISK_FILLING
-from engine.checks.model import CheckedObject
-from engine.checks.work import JOB_FAILED, JOB_OUTPUT
-from engine.incidents.views.current_failures import current_failures
-from engine.incidents.views.summaries import open_incident_summary
+from engine.observe.checks.host.disks import FILLING as DISK_FILLING
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.work import JOB_FAILED, JOB_OUTPUT
+from engine.outputs.summary.builder import build_summary
+from engine.outputs.summary.formatting import headline
+from engine.outputs.summary.impact import ImpactTracker
+from engine.reports.incidents.views.current_failures import current_failures
+from engine.reports.incidents.views.summaries import open_incident_summary
 from engine.stream.state import Health, LinkRow, ScreenState
-from engine.summary.builder import build_summary
-from engine.summary.formatting import headline
-from engine.summary.impact import ImpactTracker
 from tests.unit.agents.checked_site import CHECKS, FILLING, Site
 from tests.unit.agents.test_host_fixes import LOGS, VAR
 

@@ -3,15 +3,23 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.model import FindingSeverity
 from engine.config.loader import EngineSettings
-from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.fleet.manifest import ReportedFleetStatus
+from engine.observe.topology.health import Availability
+from engine.observe.work.jobs import JobMemory, judge_job
+from engine.observe.work.model import (
+    MAX_RUNS,
+    JobLock,
+    JobReading,
+    JobRun,
+    ScheduledJob,
+    Wait,
+    WrittenFile,
+)
+from engine.observe.work.scripts import expanded, final_condition, mentions_in, program_of
 from engine.server.walks.walked_services import monitored_services
-from engine.topology.health import Availability
-from engine.work.jobs import JobMemory, judge_job
-from engine.work.model import MAX_RUNS, JobLock, JobReading, JobRun, ScheduledJob, Wait, WrittenFile
-from engine.work.scripts import expanded, final_condition, mentions_in, program_of
 from tests.cluster_harness import MANIFEST
 
 HOUR = 3_600_000

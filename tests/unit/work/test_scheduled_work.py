@@ -6,15 +6,15 @@ import os
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext
-from engine.checks.datastores.queue_history import QueueHistory
-from engine.checks.datastores.queue_reading import QueueReading
-from engine.checks.datastores.settings import StoreType
-from engine.checks.datastores.store import Store
-from engine.checks.model import FindingSeverity
-from engine.work.model import JobDefinition, JobRun, ScheduledJob
-from engine.work.read import jobs
-from engine.work.read.consumers import ConsumerReader
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.datastores.queue_history import QueueHistory
+from engine.observe.checks.datastores.queue_reading import QueueReading
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.work.model import JobDefinition, JobRun, ScheduledJob
+from engine.observe.work.read import jobs
+from engine.observe.work.read.consumers import ConsumerReader
 
 START_MS, PERIOD_S = 10**12, 600
 

@@ -3,12 +3,12 @@
 import pytest
 
 from controlroom.console.draw.work import work_lines
-from engine.checks.model import CheckReport
-from engine.incidents.views.status_report import status_lines
-from engine.incidents.views.work import work_rows
+from engine.observe.checks.model import CheckReport
+from engine.observe.topology.health import Availability, WorkHealth, WorkKind
+from engine.outputs.web.map_cards import work_card
+from engine.reports.incidents.views.status_report import status_lines
+from engine.reports.incidents.views.work import work_rows
 from engine.stream.state import Health, ScreenState
-from engine.topology.health import Availability, WorkHealth, WorkKind
-from engine.web.map_cards import work_card
 
 NOW = 10**12
 WORK = (

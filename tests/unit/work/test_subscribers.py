@@ -5,15 +5,15 @@ import socket
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.model import CheckReport, FindingSeverity
-from engine.topology.model import Connection, Listener, Service, SystemMap
-from engine.topology.proxy.model import Address
-from engine.walk.model import WalkedService
-from engine.work import collectors
-from engine.work.brokers import BrokerLink
-from engine.work.read import broker_links
-from engine.work.workers import WorkerLog, WorkerSituation
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.topology.model import Connection, Listener, Service, SystemMap
+from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.model import WalkedService
+from engine.observe.work import collectors
+from engine.observe.work.brokers import BrokerLink
+from engine.observe.work.read import broker_links
+from engine.observe.work.workers import WorkerLog, WorkerSituation
 
 START_MS, GAP_MS = 10**12, 5_000
 NAMES = ("store", "meter")

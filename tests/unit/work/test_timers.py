@@ -5,7 +5,7 @@ import pytest
 from engine.core.lifecycle import OrchestratorPhase
 from engine.integrations.systemd.state import state_from_systemd
 from engine.integrations.systemd.timers import runs_in, with_ignored_status, with_last_run
-from engine.work.model import JobRun
+from engine.observe.work.model import JobRun
 
 MANAGER = {"_PID": "1", "INVOCATION_ID": "a"}
 EXIT = {"EXIT_CODE": "exited", "EXIT_STATUS": "24"}

@@ -3,8 +3,8 @@
 import socket
 import sys
 
-from engine.checks.collector import ServiceTarget
-from engine.work.read.waits import read_wait
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.work.read.waits import read_wait
 from tests.unit.checks.datastores.servers import running, until
 
 

@@ -2,12 +2,18 @@
 
 import pytest
 
-from engine.checks.model import FindingSeverity
-from engine.topology.health import Availability
-from engine.work.log_lines import reports_work
-from engine.work.model import Wait
-from engine.work.rhythm import kind_of
-from engine.work.workers import WorkerLog, WorkerMemory, WorkerSituation, judge_worker, with_log
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.topology.health import Availability
+from engine.observe.work.log_lines import reports_work
+from engine.observe.work.model import Wait
+from engine.observe.work.rhythm import kind_of
+from engine.observe.work.workers import (
+    WorkerLog,
+    WorkerMemory,
+    WorkerSituation,
+    judge_worker,
+    with_log,
+)
 
 INFO, WARNING, CRITICAL = FindingSeverity
 API = Wait("waits for a response from 192.0.2.1:443", is_socket=True)

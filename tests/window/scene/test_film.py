@@ -16,7 +16,7 @@ import sys
 from pathlib import Path
 import msgspec
 from controlroom.window.qt.video import VideoOptions, record
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 
 recording = read_recording(Path(sys.argv[1]))
 start = next(i for i, it in enumerate(recording.frames) if it.state.incident is not None)

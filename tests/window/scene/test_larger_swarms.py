@@ -1,7 +1,7 @@
 """The documentation's picture of the largest swarm shows a valid consensus round."""
 
 from engine.consensus.cluster.quorum import MAX_AGENTS
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from lab.bench.documentation_pictures import INCIDENTS, simulated_swarm_recording
 
 

@@ -18,7 +18,7 @@ from controlroom.window.scene.messages import MessageFate
 from controlroom.window.scene.model import SceneFrame, SceneModel
 from controlroom.window.scene.palette import GOLD
 from controlroom.window.timeline import Timeline
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from engine.stream.state import Health
 
 INCIDENTS = Path(__file__).parents[3] / "assets" / "incidents"

@@ -6,13 +6,13 @@ A rule that cannot be evaluated, such as a prefix list, counts as allowing it. N
 from collections.abc import Sequence
 from ipaddress import IPv4Network
 
-from engine.checks.model import CheckedObject
 from engine.integrations.aws import checks
 from engine.integrations.aws.account import Account
 from engine.integrations.aws.model import Impact, Problem, Resource, TrailQuery
 from engine.integrations.aws.operations import Call, Json
 from engine.integrations.aws.reader import Reader
 from engine.integrations.aws.resources.access import group_setting_name
+from engine.observe.checks.model import CheckedObject
 
 TIMEOUT_SIGN = (
     r"timed? ?out|ETIMEDOUT|deadline exceeded|(not|n't|unable to|failed to) (\w+ ){0,2}(connect|reach)"

@@ -5,8 +5,6 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from engine.checks.delayed_traffic import RequestPeriod
-from engine.checks.model import CheckedObject
 from engine.core.quantities import pluralize
 from engine.integrations.aws import checks
 from engine.integrations.aws.account import Account
@@ -20,7 +18,9 @@ from engine.integrations.aws.resources.ecs import update_call
 from engine.integrations.aws.resources.error_logs import LoggedErrors
 from engine.integrations.aws.resources.functions import LATEST
 from engine.integrations.aws.wording import ago, quoted
-from engine.telemetry.known_causes import CAUSES, cause_in
+from engine.observe.checks.delayed_traffic import RequestPeriod
+from engine.observe.checks.model import CheckedObject
+from engine.observe.telemetry.known_causes import CAUSES, cause_in
 
 MAX_ROLLOUT_MS = 900_000
 MAX_SECRETS = 10

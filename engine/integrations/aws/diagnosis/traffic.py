@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
-from engine.checks.delayed_traffic import RequestPeriod
 from engine.integrations.aws.model import Kind, Measure, Resource
 from engine.integrations.aws.resources.cloudwatch import PERIOD_MS, Series
+from engine.observe.checks.delayed_traffic import RequestPeriod
 
 DELAY_MS = 420_000
 """The time for a whole minute to pass, for its metrics to arrive and to settle, and for the next poll."""

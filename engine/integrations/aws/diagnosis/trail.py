@@ -3,8 +3,8 @@
 from typing import NamedTuple
 
 from engine.integrations.aws.model import Key, Problem
-from engine.topology.health import Availability
-from engine.walk.model import Step
+from engine.observe.topology.health import Availability
+from engine.observe.walk.model import Step
 
 
 class Origin(NamedTuple):

@@ -9,8 +9,6 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from engine.checks.delayed_traffic import RequestPeriod
-from engine.checks.model import CheckedObject
 from engine.core.quantities import format_duration
 from engine.integrations.aws import checks
 from engine.integrations.aws.account import Account, Route, callee_of
@@ -50,8 +48,10 @@ from engine.integrations.aws.resources.balancers import group_name
 from engine.integrations.aws.resources.cloudwatch import PERIOD_MS, read_series
 from engine.integrations.aws.resources.error_logs import LoggedErrors, read_errors
 from engine.integrations.aws.wording import quoted
-from engine.topology.health import Availability
-from engine.walk.model import Step, StepResult, not_checked
+from engine.observe.checks.delayed_traffic import RequestPeriod
+from engine.observe.checks.model import CheckedObject
+from engine.observe.topology.health import Availability
+from engine.observe.walk.model import Step, StepResult, not_checked
 
 BACKLOG_S = 120
 NEWS_MS = 30_000

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 
-from engine.checks.delayed_traffic import RequestPeriod
 from engine.core.quantities import format_duration
 from engine.integrations.aws.diagnosis.traffic import (
     MIN_FAILED,
@@ -14,7 +13,8 @@ from engine.integrations.aws.diagnosis.traffic import (
 )
 from engine.integrations.aws.model import Measure, Resource
 from engine.integrations.aws.resources.cloudwatch import Series
-from engine.topology.health import Availability
+from engine.observe.checks.delayed_traffic import RequestPeriod
+from engine.observe.topology.health import Availability
 
 OLD_MESSAGE_S = 900
 FAILED_RUNS = 3

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from engine.checks.model import CheckedObject
 from engine.integrations.aws import checks
 from engine.integrations.aws.model import (
     Backend,
@@ -25,6 +24,7 @@ from engine.integrations.aws.model import (
 from engine.integrations.aws.operations import Call, Json
 from engine.integrations.aws.reader import Reader, last_part
 from engine.integrations.aws.wording import quoted
+from engine.observe.checks.model import CheckedObject
 
 NAMESPACE = "AWS/ApplicationELB"
 _HEALTH_CHECK_FIELDS = (

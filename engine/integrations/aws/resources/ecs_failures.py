@@ -4,13 +4,13 @@ import re
 from collections.abc import Sequence
 from itertools import takewhile
 
-from engine.checks.model import Check
 from engine.core.aws.deployments import primary_deployment
 from engine.integrations.aws import checks
 from engine.integrations.aws.model import Impact, Key, Problem, subject_of
 from engine.integrations.aws.operations import Call, Json
 from engine.integrations.aws.reader import last_part, unix_ms
 from engine.integrations.aws.wording import quoted
+from engine.observe.checks.model import Check
 
 NETWORK = "Network"
 RECENT_MS = 300_000

@@ -8,10 +8,15 @@ from typing import NamedTuple
 from engine.integrations.aws.model import Resource
 from engine.integrations.aws.operations import Json
 from engine.integrations.aws.reader import Reader, last_part
-from engine.telemetry.adapters import log_lines
-from engine.telemetry.adapters.log_lines import LogFormat
-from engine.telemetry.logs import mask
-from engine.telemetry.severity import HIGH_SEVERITY, is_frame, looks_like_failure, severity_rank
+from engine.observe.telemetry.adapters import log_lines
+from engine.observe.telemetry.adapters.log_lines import LogFormat
+from engine.observe.telemetry.logs import mask
+from engine.observe.telemetry.severity import (
+    HIGH_SEVERITY,
+    is_frame,
+    looks_like_failure,
+    severity_rank,
+)
 
 PATTERN = (
     '?ERROR ?Error ?error ?FATAL ?Fatal ?fatal ?CRITICAL ?critical ?Exception ?panic ?"timed out" '

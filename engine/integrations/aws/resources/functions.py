@@ -3,7 +3,6 @@
 import json
 from collections.abc import Iterator, Sequence
 
-from engine.checks.model import CheckedObject
 from engine.core.types import ChangeKind
 from engine.integrations.aws import checks
 from engine.integrations.aws.model import (
@@ -23,6 +22,7 @@ from engine.integrations.aws.operations import Call, Json
 from engine.integrations.aws.reader import Reader, unix_ms
 from engine.integrations.aws.resources.variables import variables_setting
 from engine.integrations.aws.wording import quoted
+from engine.observe.checks.model import CheckedObject
 
 CONCURRENCY, LATEST = "Reserved concurrency", "$LATEST"
 MAX_ALIASES = 5

@@ -20,7 +20,7 @@ from engine.integrations.aws.resources import (
     tables,
 )
 from engine.integrations.aws.resources.owners import Owners
-from engine.platforms.parse_errors import PARSE_ERRORS
+from engine.observe.platforms.parse_errors import PARSE_ERRORS
 
 _TAGGED_TYPES = (
     *("ecs:service", "lambda:function", "rds:db", "rds:cluster", "elasticache:cluster"),

@@ -5,8 +5,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from engine.host import identity
-from engine.host.processes import (
+from engine.integrations.cron.log import run_key
+from engine.observe.host import identity
+from engine.observe.host.processes import (
     all_pids,
     arguments_of,
     environment_of,
@@ -14,9 +15,8 @@ from engine.host.processes import (
     parent_of,
     status_numbers,
 )
-from engine.host.procfs import read_children
-from engine.integrations.cron.log import run_key
-from engine.work.read.waits import started_ms
+from engine.observe.host.procfs import read_children
+from engine.observe.work.read.waits import started_ms
 
 _NAMES = ("cron", "crond")
 

@@ -6,12 +6,12 @@ from contextlib import suppress
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 
-from engine.host import files
-from engine.host.logs import read_log
-from engine.host.users import user_with_name
 from engine.integrations.cron.log import CronMessage, run_key, syslog_messages
 from engine.integrations.systemd.walk_journal import journal_entries
-from engine.work.model import MAX_RUN_LINES
+from engine.observe.host import files
+from engine.observe.host.logs import read_log
+from engine.observe.host.users import user_with_name
+from engine.observe.work.model import MAX_RUN_LINES
 
 MAX_MESSAGES, MAX_FILE_BYTES = 1_500, 1 << 20
 MAX_MAILBOXES, MAX_MAIL_BYTES = 16, 128 << 10

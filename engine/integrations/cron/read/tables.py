@@ -11,13 +11,13 @@ from itertools import islice
 from stat import S_ISREG
 from zoneinfo import ZoneInfo
 
-from engine.changes.machine.subjects import CRON_SCRIPTS, USER_CRONTABS
-from engine.changes.read.host import dpkg
-from engine.host import files
-from engine.host.users import user_with_name
 from engine.integrations.cron.tables import CronEntry, entries_in
-from engine.walk.read.platforms import query_tool
-from engine.work.model import MAX_JOBS
+from engine.observe.changes.machine.subjects import CRON_SCRIPTS, USER_CRONTABS
+from engine.observe.changes.read.host import dpkg
+from engine.observe.host import files
+from engine.observe.host.users import user_with_name
+from engine.observe.walk.read.platforms import query_tool
+from engine.observe.work.model import MAX_JOBS
 
 MAIN_TABLE, LOCAL_TIME = "/etc/crontab", "/etc/localtime"
 MAX_TABLE_BYTES = 256 << 10

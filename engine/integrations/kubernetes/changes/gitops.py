@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.changes.observer import ChangeOwner
 from engine.integrations.kubernetes.changes.objects import RawObject, field
 from engine.integrations.kubernetes.owners import (
     ARGO_CD,
@@ -14,6 +13,7 @@ from engine.integrations.kubernetes.owners import (
     FLUX_KUSTOMIZATION,
     owner_from_metadata,
 )
+from engine.observe.changes.observer import ChangeOwner
 
 APPLICATIONS = "applications.argoproj.io"
 KUSTOMIZATIONS = f"kustomizations.{FLUX_KUSTOMIZATION}"

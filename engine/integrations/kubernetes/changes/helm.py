@@ -2,7 +2,6 @@
 
 import asyncio
 
-from engine.changes.observer import ChangeOwner
 from engine.core.installation import COMMAND
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.changes.helm_releases import (
@@ -13,8 +12,9 @@ from engine.integrations.kubernetes.changes.helm_releases import (
 )
 from engine.integrations.kubernetes.owners import helm_command
 from engine.integrations.kubernetes.read import REQUEST_TIMEOUT_S
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.changes.observer import ChangeOwner
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 
 async def newest_revisions(binding: Kubernetes, namespace: str) -> dict[str, Revision]:

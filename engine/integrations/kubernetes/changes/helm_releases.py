@@ -8,7 +8,6 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from engine.changes.observer import ChangeOwner, ContentFormat, Part
 from engine.core.types import ChangeKind
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.changes.objects import (
@@ -19,6 +18,7 @@ from engine.integrations.kubernetes.changes.objects import (
     pod_template,
 )
 from engine.integrations.kubernetes.owners import HELM, helm_rollback_line
+from engine.observe.changes.observer import ChangeOwner, ContentFormat, Part
 
 DEPLOYED = "deployed"
 _WORKLOADS = ("Deployment ", "StatefulSet ", "DaemonSet ")

@@ -8,13 +8,13 @@ from typing import Any
 
 import msgspec
 
-from engine.changes.observer import ContentFormat, Part
-from engine.changes.undo_risks import MOUNTS, POSSIBLE_MIGRATION, RIGHTS, granting_options
 from engine.core.types import ChangeKind
 from engine.integrations.kubernetes.diagnosis.state import unix_ms
 from engine.integrations.kubernetes.patches import OWN_FIELD_MANAGER
 from engine.integrations.kubernetes.releases import RESTARTED
 from engine.integrations.kubernetes.versions import ObjectKey
+from engine.observe.changes.observer import ContentFormat, Part
+from engine.observe.changes.undo_risks import MOUNTS, POSSIBLE_MIGRATION, RIGHTS, granting_options
 
 RawObject = Mapping[str, Any]
 Objects = Mapping[ObjectKey, RawObject]

@@ -6,8 +6,6 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Any
 
-from engine.changes.observer import ChangeOwner, Observer, Part, PartsReading
-from engine.checks.collector import CheckContext, CheckUnavailableError
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeKind
 from engine.integrations.kubernetes.binding import Kubernetes
@@ -37,8 +35,10 @@ from engine.integrations.kubernetes.changes.parts import (
 from engine.integrations.kubernetes.owners import HELM, TOOL_NAMES, owner_from_metadata
 from engine.integrations.kubernetes.read import REQUEST_TIMEOUT_S
 from engine.integrations.kubernetes.versions import ObjectKey, listed_versions
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.changes.observer import ChangeOwner, Observer, Part, PartsReading
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 REFRESH_S = 60.0
 """Interval of the queries in a namespace with Secrets or owners, which the state reader does not list."""

@@ -4,7 +4,6 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from engine.changes.observer import ChangeOwner, Part
 from engine.core.types import ChangeKind
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.changes.gitops import Synced, with_previous
@@ -25,6 +24,7 @@ from engine.integrations.kubernetes.owners import (
     owner_from_metadata,
 )
 from engine.integrations.kubernetes.versions import ObjectKey
+from engine.observe.changes.observer import ChangeOwner, Part
 
 PartKey = tuple[str, ChangeKind, str]
 Known = Mapping[PartKey, Part]

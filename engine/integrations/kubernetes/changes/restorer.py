@@ -4,7 +4,6 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from engine.changes.observer import Part
 from engine.core.installation import COMMAND
 from engine.core.types import ChangeKind
 from engine.integrations.kubernetes.binding import Kubernetes
@@ -18,11 +17,12 @@ from engine.integrations.kubernetes.read import REQUEST_TIMEOUT_S, rollout_of
 from engine.integrations.kubernetes.releases import templates_differ
 from engine.integrations.kubernetes.rollouts import Rollout
 from engine.integrations.kubernetes.versions import listed_versions
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.restorer import PartChange, Restorer
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.observer import Part
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.restorer import PartChange, Restorer
+from engine.observe.platforms.tools import ActionRefusedError
 
 HOOK_TIMEOUT_S = 180
 """How long Helm may wait for each rollback hook."""

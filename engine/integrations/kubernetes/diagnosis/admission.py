@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterator
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.integrations.kubernetes.diagnosis.cluster import NamespaceSnapshot
 from engine.integrations.kubernetes.diagnosis.messages import (
     LABEL,
@@ -14,6 +13,7 @@ from engine.integrations.kubernetes.diagnosis.objects import KubernetesObject
 from engine.integrations.kubernetes.diagnosis.pods import PodDiagnoser
 from engine.integrations.kubernetes.diagnosis.quotes import quota_reason, refusal_reason
 from engine.integrations.kubernetes.diagnosis.state import unix_ms
+from engine.observe.fleet.findings import OrchestratorFindingKind
 
 _CREATE_FAILED_REASONS = (
     "FailedCreate",

@@ -6,11 +6,6 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import (
-    MAX_FINDINGS,
-    OrchestratorFinding,
-    OrchestratorFindingKind,
-)
 from engine.integrations.kubernetes.diagnosis.cluster import (
     NOT_READY,
     NamespaceSnapshot,
@@ -24,6 +19,11 @@ from engine.integrations.kubernetes.diagnosis.objects import KubernetesObject
 from engine.integrations.kubernetes.diagnosis.quotes import valid_name
 from engine.integrations.kubernetes.diagnosis.routes import RouteDiagnoser
 from engine.integrations.kubernetes.diagnosis.value_parsing import has_valid_syntax
+from engine.observe.fleet.findings import (
+    MAX_FINDINGS,
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+)
 
 CHANGE_WINDOW_MS = 600_000
 """A change that was made longer before a failure is rarely its cause."""

@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from functools import cached_property
 from itertools import pairwise
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.integrations.kubernetes.diagnosis.messages import ObjectFault
 from engine.integrations.kubernetes.diagnosis.objects import (
     KubernetesEvent,
@@ -16,6 +15,7 @@ from engine.integrations.kubernetes.diagnosis.objects import (
 from engine.integrations.kubernetes.diagnosis.quotes import labels_text
 from engine.integrations.kubernetes.diagnosis.state import Metadata, Pod, unix_ms
 from engine.integrations.kubernetes.diagnosis.value_parsing import parse_quantity
+from engine.observe.fleet.findings import OrchestratorFindingKind
 
 RECENT_MS = 600_000
 """Older events of working pods are ignored."""

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.integrations.kubernetes.diagnosis.cluster import (
     POD_STARTUP_MS,
     NamespaceSnapshot,
@@ -11,6 +10,7 @@ from engine.integrations.kubernetes.diagnosis.history import FindingHistory
 from engine.integrations.kubernetes.diagnosis.objects import KubernetesObject
 from engine.integrations.kubernetes.diagnosis.quotes import valid_name
 from engine.integrations.kubernetes.diagnosis.state import Pod, unix_ms
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
 
 MIN_RESTARTS = 3
 """A container that waits for a dependency at its first start often restarts once or twice."""

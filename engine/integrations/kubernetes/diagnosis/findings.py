@@ -2,12 +2,6 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from engine.consensus.cluster.findings import (
-    FINDING_EXPLANATIONS,
-    MAX_FINDINGS,
-    OrchestratorFinding,
-    OrchestratorFindingKind,
-)
 from engine.integrations.kubernetes.diagnosis.admission import AdmissionDiagnoser
 from engine.integrations.kubernetes.diagnosis.causes import CauseAnalyzer, missing_roles
 from engine.integrations.kubernetes.diagnosis.cluster import (
@@ -25,6 +19,12 @@ from engine.integrations.kubernetes.diagnosis.objects import (
 from engine.integrations.kubernetes.diagnosis.pods import PodDiagnoser
 from engine.integrations.kubernetes.diagnosis.routes import RouteDiagnoser
 from engine.integrations.kubernetes.diagnosis.state import Pod
+from engine.observe.fleet.findings import (
+    FINDING_EXPLANATIONS,
+    MAX_FINDINGS,
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+)
 
 _POD_RESOURCES = (
     *("pods", "count/pods", "cpu", "memory"),

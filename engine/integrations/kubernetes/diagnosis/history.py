@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.integrations.kubernetes.diagnosis.cluster import NamespaceSnapshot
+from engine.observe.fleet.findings import OrchestratorFinding
 
 MAX_DELETED_SERVICES = 256
 """Number of deleted Services that are remembered. Preview environments delete many."""

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import NamedTuple
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.observe.fleet.findings import OrchestratorFindingKind
 
 MAX_CHARACTERS = 2_048
 """Only this many characters of a message are parsed."""

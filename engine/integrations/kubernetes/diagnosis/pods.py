@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from engine.consensus.cluster.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.integrations.kubernetes.diagnosis.cluster import (
     NOT_READY,
     POD_STARTUP_MS,
@@ -37,6 +36,7 @@ from engine.integrations.kubernetes.diagnosis.state import (
     Terminated,
     unix_ms,
 )
+from engine.observe.fleet.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 
 INIT_CONTAINER_RUNNING = "an init container is still running"
 _CREATING_REASONS = ("", "ContainerCreating", "PodInitializing")

@@ -7,7 +7,6 @@ from difflib import get_close_matches
 from functools import cached_property, partial
 from typing import Any, NamedTuple
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.integrations.kubernetes.diagnosis.cluster import NamespaceSnapshot
 from engine.integrations.kubernetes.diagnosis.dependencies import (
     MAX_SCANNED_CHARS,
@@ -22,6 +21,7 @@ from engine.integrations.kubernetes.diagnosis.messages import ObjectFault
 from engine.integrations.kubernetes.diagnosis.objects import KubernetesObject
 from engine.integrations.kubernetes.diagnosis.quotes import labels_text, valid_name
 from engine.integrations.kubernetes.diagnosis.state import Pod
+from engine.observe.fleet.findings import OrchestratorFindingKind
 
 MAX_SETTINGS = 512
 """Number of variables, commands and files of one workload that are searched for addresses."""

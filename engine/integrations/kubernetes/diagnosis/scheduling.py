@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.integrations.kubernetes.diagnosis.cluster import (
     NOT_READY,
     POD_STARTUP_MS,
@@ -29,6 +28,7 @@ from engine.integrations.kubernetes.diagnosis.quotes import (
 )
 from engine.integrations.kubernetes.diagnosis.state import Pod, unix_ms
 from engine.integrations.kubernetes.diagnosis.value_parsing import parse_quantity
+from engine.observe.fleet.findings import OrchestratorFindingKind
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _CONDITION_TAINT_PREFIX = "node.kubernetes.io/"

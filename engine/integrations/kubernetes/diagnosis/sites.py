@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from engine.integrations.kubernetes.diagnosis.cluster import NamespaceSnapshot
 from engine.integrations.kubernetes.diagnosis.objects import KubernetesObject, NamespaceObjects
 from engine.integrations.kubernetes.diagnosis.routes import RouteDiagnoser
-from engine.topology.builder import MAX_SITES
-from engine.topology.model import Instance, Omission, Route, Service, Site, SystemMap
-from engine.topology.proxy.model import Address, RouteKind
-from engine.topology.sites import MAX_ROUTES
+from engine.observe.topology.builder import MAX_SITES
+from engine.observe.topology.model import Instance, Omission, Route, Service, Site, SystemMap
+from engine.observe.topology.proxy.model import Address, RouteKind
+from engine.observe.topology.sites import MAX_ROUTES
 
 MAX_INSTANCES = 500
 """The limit for one workload. The map is part of every check report."""

@@ -23,7 +23,7 @@ from engine.core.process.priority import normal_priority_hook
 from engine.core.process.reaping import reap
 from engine.integrations.kubernetes.resources import Resource
 from engine.integrations.kubernetes.watch.shared import SharedWorkers
-from engine.platforms import tools
+from engine.observe.platforms import tools
 
 RESPONSE_TIMEOUT_S = 15.0
 HEARTBEAT_S = 10.0

@@ -5,15 +5,15 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.checks.collector import CollectorResult
-from engine.checks.model import CollectorStatus
 from engine.core.installation import COMMAND
 from engine.core.limitation import Limitation
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.diagnosis.objects import parse_objects
 from engine.integrations.kubernetes.diagnosis.sites import namespace_map, with_namespaces
 from engine.integrations.kubernetes.watch.namespace import caches_in_use
-from engine.topology.model import SystemMap
+from engine.observe.checks.collector import CollectorResult
+from engine.observe.checks.model import CollectorStatus
+from engine.observe.topology.model import SystemMap
 
 _KINDS = (
     *("ingresses", "services", "pods", "deployments", "replicasets", "statefulsets"),

@@ -15,7 +15,7 @@ from engine.integrations.kubernetes.resources import RESOURCES, Resource
 from engine.integrations.kubernetes.watch.api import ClusterApi, cluster_api
 from engine.integrations.kubernetes.watch.collection import WatchedCollection
 from engine.integrations.kubernetes.watch.shared import SharedWorkers
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.observed_state import StateUnavailableError
 
 _CLUSTER_WIDE = SharedWorkers[WatchedCollection]()
 

@@ -4,10 +4,10 @@ import time
 from collections.abc import Iterator
 from functools import lru_cache
 
-from engine.checks.datastores.profile import Admission
-from engine.host.processes import read_blocks
-from engine.host.readings import reading
 from engine.integrations.mysql.admission import mariadb_admission, mysql_admission
+from engine.observe.checks.datastores.profile import Admission
+from engine.observe.host.processes import read_blocks
+from engine.observe.host.readings import reading
 
 BLOCK_BYTES = 1 << 20
 """A multiple of every page size, so that no row is split."""

@@ -10,28 +10,6 @@ from typing import Any
 
 import msgspec
 
-from engine.checks.collector import CheckContext, CollectorResult
-from engine.checks.datastores.accounts import ACCOUNT_NAME, signal_statement
-from engine.checks.datastores.connections import ConnectionUsage
-from engine.checks.datastores.counters import KEYS, KeyRange
-from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
-from engine.checks.datastores.fix_targets import SignalRight
-from engine.checks.datastores.read.access import (
-    CLIENT_NAME,
-    AccessDeniedError,
-    Login,
-    StoreAccess,
-    StoreError,
-)
-from engine.checks.datastores.read.base import PacedReading
-from engine.checks.datastores.read.clients import ClientDirectory
-from engine.checks.datastores.read.sql_collector import SqlCollector
-from engine.checks.datastores.read_only import ReadOnlySetting, WriteState
-from engine.checks.datastores.replication import REPLICATION, ReplicationLink, ReplicationState
-from engine.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session, is_backup_program
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals, verb_of
-from engine.checks.model import CheckedObject, CollectorStatus
 from engine.integrations.mysql.locks import (
     MetadataLock,
     metadata_blockers,
@@ -41,6 +19,37 @@ from engine.integrations.mysql.locks import (
 from engine.integrations.mysql.rds import rds_signal_statement
 from engine.integrations.mysql.read import signals as mysql_signals
 from engine.integrations.mysql.read.connection import MysqlConnection, Row
+from engine.observe.checks.collector import CheckContext, CollectorResult
+from engine.observe.checks.datastores.accounts import ACCOUNT_NAME, signal_statement
+from engine.observe.checks.datastores.connections import ConnectionUsage
+from engine.observe.checks.datastores.counters import KEYS, KeyRange
+from engine.observe.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
+from engine.observe.checks.datastores.fix_targets import SignalRight
+from engine.observe.checks.datastores.read.access import (
+    CLIENT_NAME,
+    AccessDeniedError,
+    Login,
+    StoreAccess,
+    StoreError,
+)
+from engine.observe.checks.datastores.read.base import PacedReading
+from engine.observe.checks.datastores.read.clients import ClientDirectory
+from engine.observe.checks.datastores.read.sql_collector import SqlCollector
+from engine.observe.checks.datastores.read_only import ReadOnlySetting, WriteState
+from engine.observe.checks.datastores.replication import (
+    REPLICATION,
+    ReplicationLink,
+    ReplicationState,
+)
+from engine.observe.checks.datastores.sessions import (
+    MAX_SESSIONS,
+    LockKind,
+    Session,
+    is_backup_program,
+)
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals, verb_of
+from engine.observe.checks.model import CheckedObject, CollectorStatus
 
 MAX_LOCKS = 5_000
 """Maximum number of locks or lock waits read at a time."""

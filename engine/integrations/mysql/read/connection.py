@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from engine.checks.datastores.read.access import (
+from engine.observe.checks.datastores.read.access import (
     CLIENT_NAME,
     STORE_ERRORS,
     TIMEOUT_S,
@@ -19,7 +19,7 @@ from engine.checks.datastores.read.access import (
     StoreError,
     StoreFullError,
 )
-from engine.host.readings import reading
+from engine.observe.host.readings import reading
 
 _TOO_MANY_CONNECTIONS = 1040
 _DENIED = frozenset({1044, 1130, 1142, 1143, 1227, 1862, 3159})

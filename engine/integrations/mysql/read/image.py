@@ -2,10 +2,10 @@
 
 import stat
 
-from engine.checks.datastores.profile import ServerProcess, SetupPassword
-from engine.checks.datastores.read.credentials import MAX_FILE_BYTES
-from engine.host import files
-from engine.host.processes import environment_of, path_in_root
+from engine.observe.checks.datastores.profile import ServerProcess, SetupPassword
+from engine.observe.checks.datastores.read.credentials import MAX_FILE_BYTES
+from engine.observe.host import files
+from engine.observe.host.processes import environment_of, path_in_root
 
 _VARIABLES = ("MARIADB_ROOT_PASSWORD", "MYSQL_ROOT_PASSWORD")
 """In the order in which MariaDB's image prefers them."""

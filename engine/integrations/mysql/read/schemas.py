@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from contextlib import closing
 
-from engine.changes.schemas import format_schema
-from engine.checks.datastores.read.access import (
+from engine.integrations.mysql.read.connection import MysqlConnection
+from engine.observe.changes.schemas import format_schema
+from engine.observe.checks.datastores.read.access import (
     StoreAccess,
     StoreError,
 )
-from engine.checks.datastores.read.driver import MAX_DATABASES, MAX_ROWS, Schemas
-from engine.integrations.mysql.read.connection import MysqlConnection
+from engine.observe.checks.datastores.read.driver import MAX_DATABASES, MAX_ROWS, Schemas
 
 _OWN = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 _LISTINGS = tuple(

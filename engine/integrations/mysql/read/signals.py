@@ -8,11 +8,11 @@ and a restart also ends the connection on which the sessions were read.
 import re
 from collections.abc import Sequence
 
-from engine.checks.datastores.fix_targets import MIN_IDLE_MS, SignalRight
-from engine.checks.datastores.read.access import StoreError
-from engine.checks.datastores.sessions import Session
 from engine.integrations.mysql.rds import RDS_PROCEDURES
 from engine.integrations.mysql.read.connection import MysqlConnection
+from engine.observe.checks.datastores.fix_targets import MIN_IDLE_MS, SignalRight
+from engine.observe.checks.datastores.read.access import StoreError
+from engine.observe.checks.datastores.sessions import Session
 
 _UNKNOWN_THREAD = "1094"
 _NO_SUCH_ACCOUNT = "1141"

@@ -6,9 +6,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from engine.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
-from engine.checks.datastores.connections import POOL_EXHAUSTED
-from engine.checks.datastores.pooling import (
+from engine.integrations.postgres.read.connection import PostgresConnection
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
+from engine.observe.checks.datastores.connections import POOL_EXHAUSTED
+from engine.observe.checks.datastores.pooling import (
     Pool,
     PooledClient,
     PoolerReading,
@@ -16,18 +17,17 @@ from engine.checks.datastores.pooling import (
     PoolHistory,
     pool_findings,
 )
-from engine.checks.datastores.read.access import (
+from engine.observe.checks.datastores.read.access import (
     AccessDeniedError,
     Login,
     StoreAccess,
     StoreError,
 )
-from engine.checks.datastores.read.base import StoreCollector
-from engine.checks.datastores.read.clients import ClientDirectory
-from engine.checks.datastores.read.processes import find_server
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.checks.store_roles import Role, StoreRole
-from engine.integrations.postgres.read.connection import PostgresConnection
+from engine.observe.checks.datastores.read.base import StoreCollector
+from engine.observe.checks.datastores.read.clients import ClientDirectory
+from engine.observe.checks.datastores.read.processes import find_server
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.checks.store_roles import Role, StoreRole
 
 CONSOLE = "pgbouncer"
 """The database of the admin console, and the user as which PgBouncer's own Unix user logs in."""

@@ -3,10 +3,10 @@
 import posixpath
 import re
 
-from engine.checks.datastores.profile import Admission
-from engine.host.processes import proc_text, read_blocks
-from engine.host.readings import reading
 from engine.integrations.postgres.admission import postgres_admission
+from engine.observe.checks.datastores.profile import Admission
+from engine.observe.host.processes import proc_text, read_blocks
+from engine.observe.host.readings import reading
 
 MAX_FILE_BYTES = 1 << 20
 _SETTING = r"(?m)^(?:--|-c)?\s*{}\s*=\s*'?([^'\n#]+)"

@@ -8,13 +8,18 @@ from typing import Any
 
 import msgspec
 
-from engine.checks.collector import CheckContext, CollectorResult
-from engine.checks.datastores.accounts import signal_statement
-from engine.checks.datastores.connections import ConnectionUsage
-from engine.checks.datastores.counters import KEYS, KeyRange
-from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
-from engine.checks.datastores.fix_targets import SignalRight
-from engine.checks.datastores.pooling import (
+from engine.integrations.postgres.read import signals as postgres_signals
+from engine.integrations.postgres.read.connection import PostgresConnection
+from engine.integrations.postgres.read.standby import RECEIVER, read_standby, without_password
+from engine.integrations.postgres.retention import ARCHIVING, SLOT, WRAPAROUND, wraparound_findings
+from engine.integrations.postgres.standby import StandbyHistory
+from engine.observe.checks.collector import CheckContext, CollectorResult
+from engine.observe.checks.datastores.accounts import signal_statement
+from engine.observe.checks.datastores.connections import ConnectionUsage
+from engine.observe.checks.datastores.counters import KEYS, KeyRange
+from engine.observe.checks.datastores.database import DATABASE_CHECKS, DatabaseReading
+from engine.observe.checks.datastores.fix_targets import SignalRight
+from engine.observe.checks.datastores.pooling import (
     PoolerReading,
     PoolerSource,
     is_stalled,
@@ -22,7 +27,7 @@ from engine.checks.datastores.pooling import (
     unread_pool_findings,
     with_real_clients,
 )
-from engine.checks.datastores.read.access import (
+from engine.observe.checks.datastores.read.access import (
     CLIENT_NAME,
     TIMEOUT_S,
     AccessDeniedError,
@@ -31,30 +36,25 @@ from engine.checks.datastores.read.access import (
     StoreError,
     UnsupportedError,
 )
-from engine.checks.datastores.read.base import PacedReading
-from engine.checks.datastores.read.clients import ClientDirectory
-from engine.checks.datastores.read.driver import poolers_of
-from engine.checks.datastores.read.sql_collector import SqlCollector
-from engine.checks.datastores.read_only import ReadOnlySetting, WriteState
-from engine.checks.datastores.replication import (
+from engine.observe.checks.datastores.read.base import PacedReading
+from engine.observe.checks.datastores.read.clients import ClientDirectory
+from engine.observe.checks.datastores.read.driver import poolers_of
+from engine.observe.checks.datastores.read.sql_collector import SqlCollector
+from engine.observe.checks.datastores.read_only import ReadOnlySetting, WriteState
+from engine.observe.checks.datastores.replication import (
     PRIMARY_LOST,
     REPLICATION,
     ReplicationLink,
     ReplicationState,
 )
-from engine.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
-from engine.checks.model import CheckedObject, CollectorStatus
-from engine.checks.store_roles import Role, StoreRole
-from engine.checks.wording import listed
-from engine.host import clock
-from engine.host.processes import proc_text
-from engine.integrations.postgres.read import signals as postgres_signals
-from engine.integrations.postgres.read.connection import PostgresConnection
-from engine.integrations.postgres.read.standby import RECEIVER, read_standby, without_password
-from engine.integrations.postgres.retention import ARCHIVING, SLOT, WRAPAROUND, wraparound_findings
-from engine.integrations.postgres.standby import StandbyHistory
+from engine.observe.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
+from engine.observe.checks.model import CheckedObject, CollectorStatus
+from engine.observe.checks.store_roles import Role, StoreRole
+from engine.observe.checks.wording import listed
+from engine.observe.host import clock
+from engine.observe.host.processes import proc_text
 
 MAX_WAITERS = 200
 """Maximum number of sessions whose blockers are looked up. Each lookup locks the lock table briefly."""

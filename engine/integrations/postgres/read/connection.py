@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from engine.checks.datastores.read.access import (
+from engine.observe.checks.datastores.read.access import (
     CLIENT_NAME,
     STORE_ERRORS,
     AccessDeniedError,
@@ -22,7 +22,7 @@ from engine.checks.datastores.read.access import (
     StoreFullError,
     UnsupportedError,
 )
-from engine.host.readings import reading
+from engine.observe.host.readings import reading
 
 _LOCAL_SETTINGS = (
     "SET LOCAL statement_timeout = 3000; SET LOCAL lock_timeout = 500; "

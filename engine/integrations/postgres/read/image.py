@@ -6,12 +6,12 @@ from functools import lru_cache
 
 import msgspec
 
-from engine.checks.datastores.profile import ServerProcess
-from engine.host import files
-from engine.host.effects import ProgramTest
-from engine.host.local import HOST
-from engine.host.processes import path_in_root, proc_text
-from engine.host.readings import reading
+from engine.observe.checks.datastores.profile import ServerProcess
+from engine.observe.host import files
+from engine.observe.host.effects import ProgramTest
+from engine.observe.host.local import HOST
+from engine.observe.host.processes import path_in_root, proc_text
+from engine.observe.host.readings import reading
 
 DOCKER_TIMEOUT_S = 3.0
 MAX_NAME_CHARS = 63

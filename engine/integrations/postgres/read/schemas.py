@@ -3,10 +3,19 @@
 from contextlib import closing
 from functools import partial
 
-from engine.changes.schemas import format_schema
-from engine.checks.datastores.read.access import AccessDeniedError, StoreAccess, UnsupportedError
-from engine.checks.datastores.read.driver import MAX_DATABASES, MAX_ROWS, Schemas, StoredSettings
 from engine.integrations.postgres.read.connection import PostgresConnection
+from engine.observe.changes.schemas import format_schema
+from engine.observe.checks.datastores.read.access import (
+    AccessDeniedError,
+    StoreAccess,
+    UnsupportedError,
+)
+from engine.observe.checks.datastores.read.driver import (
+    MAX_DATABASES,
+    MAX_ROWS,
+    Schemas,
+    StoredSettings,
+)
 
 _DATABASES = f"""
 SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2

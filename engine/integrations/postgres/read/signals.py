@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from engine.checks.datastores.fix_targets import MIN_IDLE_MS
-from engine.checks.datastores.sessions import Session
 from engine.integrations.postgres.read.connection import PostgresConnection
+from engine.observe.checks.datastores.fix_targets import MIN_IDLE_MS
+from engine.observe.checks.datastores.sessions import Session
 
 MAX_ROLES = 1_000
 _SAME_SESSION = """

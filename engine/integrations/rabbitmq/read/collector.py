@@ -8,12 +8,15 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
-from engine.checks.datastores.consumers import CELERY, DRAMATIQ, UNNAMED
-from engine.checks.datastores.profile import ServerProcess
-from engine.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
-from engine.checks.datastores.queues import QUEUE_CHECKS
-from engine.checks.datastores.read.access import (
+from engine.integrations.rabbitmq.checks import ALARM
+from engine.integrations.rabbitmq.findings import SETTLE_MS, BrokerNode, alarm_findings
+from engine.integrations.rabbitmq.read.node_query import NodeCommand, node_command
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, CollectorResult
+from engine.observe.checks.datastores.consumers import CELERY, DRAMATIQ, UNNAMED
+from engine.observe.checks.datastores.profile import ServerProcess
+from engine.observe.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
+from engine.observe.checks.datastores.queues import QUEUE_CHECKS
+from engine.observe.checks.datastores.read.access import (
     STORE_ERRORS,
     AccessDeniedError,
     Login,
@@ -21,19 +24,16 @@ from engine.checks.datastores.read.access import (
     StoreAccess,
     StoreError,
 )
-from engine.checks.datastores.read.base import PacedReading, StoreCollector
-from engine.checks.datastores.read.clients import ClientDirectory
-from engine.checks.datastores.read.processes import find_server
-from engine.checks.datastores.read.rejections import RETRY_DENIED_MS
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.checks.debounce import Debouncer
-from engine.host import clock
-from engine.host.processes import name_of
-from engine.host.readings import NotRecordedError, reading
-from engine.integrations.rabbitmq.checks import ALARM
-from engine.integrations.rabbitmq.findings import SETTLE_MS, BrokerNode, alarm_findings
-from engine.integrations.rabbitmq.read.node_query import NodeCommand, node_command
-from engine.work.read.consumers import BrokerCollector, ConsumerReader, QueueWatch
+from engine.observe.checks.datastores.read.base import PacedReading, StoreCollector
+from engine.observe.checks.datastores.read.clients import ClientDirectory
+from engine.observe.checks.datastores.read.processes import find_server
+from engine.observe.checks.datastores.read.rejections import RETRY_DENIED_MS
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.checks.debounce import Debouncer
+from engine.observe.host import clock
+from engine.observe.host.processes import name_of
+from engine.observe.host.readings import NotRecordedError, reading
+from engine.observe.work.read.consumers import BrokerCollector, ConsumerReader, QueueWatch
 
 MAX_RESPONSE_BYTES = 4 << 20
 """Enough for about 8,000 consumers."""

@@ -10,19 +10,19 @@ import posixpath
 from itertools import pairwise
 from typing import NamedTuple
 
-from engine.checks.container_commands import container_commands
-from engine.checks.datastores.profile import ServerProcess, profile_of
-from engine.checks.datastores.queue_reading import MAX_QUEUES
-from engine.checks.datastores.read.access import (
+from engine.observe.checks.container_commands import container_commands
+from engine.observe.checks.datastores.profile import ServerProcess, profile_of
+from engine.observe.checks.datastores.queue_reading import MAX_QUEUES
+from engine.observe.checks.datastores.read.access import (
     AccessDeniedError,
     LoginRejectedError,
     StoreError,
 )
-from engine.checks.datastores.read.processes import tcp_listeners
-from engine.host import files, identity
-from engine.host.effects import ProgramTest
-from engine.host.local import HOST
-from engine.host.processes import (
+from engine.observe.checks.datastores.read.processes import tcp_listeners
+from engine.observe.host import files, identity
+from engine.observe.host.effects import ProgramTest
+from engine.observe.host.local import HOST
+from engine.observe.host.processes import (
     arguments_of,
     confinement_of,
     environment_of,
@@ -32,7 +32,7 @@ from engine.host.processes import (
     proc_link,
     proc_path,
 )
-from engine.host.users import User, controller_of
+from engine.observe.host.users import User, controller_of
 
 DISTRIBUTION_PORT = 25_672
 TIMEOUT_S = 10.0

@@ -8,8 +8,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext
-from engine.checks.datastores.consumers import (
+from engine.integrations.redis.read.connection import RedisConnection
+from engine.integrations.redis.read.jobs import JobRecords, Registration
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.datastores.consumers import (
     BULL,
     CELERY,
     DRAMATIQ,
@@ -18,11 +20,9 @@ from engine.checks.datastores.consumers import (
     SIDEKIQ,
     WorkerCommand,
 )
-from engine.checks.datastores.queue_reading import QueueReading, TakenJob
-from engine.checks.datastores.read.access import StoreError
-from engine.host.processes import process_tree, status_numbers
-from engine.integrations.redis.read.connection import RedisConnection
-from engine.integrations.redis.read.jobs import JobRecords, Registration
+from engine.observe.checks.datastores.queue_reading import QueueReading, TakenJob
+from engine.observe.checks.datastores.read.access import StoreError
+from engine.observe.host.processes import process_tree, status_numbers
 
 LISTENING_S = 5
 """Celery and Sidekiq ask for a job every one or two seconds."""

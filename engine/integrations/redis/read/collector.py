@@ -6,16 +6,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from engine.checks.collector import CheckContext, CollectorResult
-from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
-from engine.checks.datastores.read.base import PacedReading, StoreCollector
-from engine.checks.datastores.read.clients import ClientDirectory
-from engine.checks.datastores.sessions import Session
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.host import readings
-from engine.host.access import has_access
-from engine.host.processes import proc_link, proc_path
-from engine.host.users import process_user
 from engine.integrations.redis.checks import SLOW_COMMANDS
 from engine.integrations.redis.findings import (
     REDIS_CHECKS,
@@ -25,6 +15,16 @@ from engine.integrations.redis.findings import (
     SlowCommand,
 )
 from engine.integrations.redis.read.connection import RedisConnection, client_address
+from engine.observe.checks.collector import CheckContext, CollectorResult
+from engine.observe.checks.datastores.read.access import Login, StoreAccess, StoreError
+from engine.observe.checks.datastores.read.base import PacedReading, StoreCollector
+from engine.observe.checks.datastores.read.clients import ClientDirectory
+from engine.observe.checks.datastores.sessions import Session
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.host import readings
+from engine.observe.host.access import has_access
+from engine.observe.host.processes import proc_link, proc_path
+from engine.observe.host.users import process_user
 
 MAX_SLOW_COMMANDS = 128
 """The default length of the slow log."""

@@ -5,7 +5,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from engine.checks.datastores.read.access import (
+from engine.integrations.redis.findings import RedisInfo
+from engine.observe.checks.datastores.read.access import (
     CLIENT_NAME,
     STORE_ERRORS,
     TIMEOUT_S,
@@ -16,8 +17,7 @@ from engine.checks.datastores.read.access import (
     StoreError,
     StoreFullError,
 )
-from engine.host.readings import reading
-from engine.integrations.redis.findings import RedisInfo
+from engine.observe.host.readings import reading
 
 Command = Sequence[str | bytes | int]
 Scrub = Callable[[Any], object]

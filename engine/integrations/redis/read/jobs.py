@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from engine.checks.datastores.consumers import MAX_JOBS, UNNAMED, task_name
-from engine.checks.datastores.queue_reading import TakenJob
-from engine.checks.datastores.read.access import StoreError
 from engine.integrations.redis.read.connection import Command, RedisConnection
+from engine.observe.checks.datastores.consumers import MAX_JOBS, UNNAMED, task_name
+from engine.observe.checks.datastores.queue_reading import TakenJob
+from engine.observe.checks.datastores.read.access import StoreError
 
 MAX_WORKERS, MAX_FETCHED = 100, 2_000
 MAX_ENVELOPE_BYTES = 256 << 10

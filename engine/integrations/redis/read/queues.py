@@ -13,21 +13,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, CollectorResult
-from engine.checks.datastores.consumers import BULL
-from engine.checks.datastores.held_jobs import consumer_finding
-from engine.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
-from engine.checks.datastores.queues import QUEUE_CHECKS
-from engine.checks.datastores.read.access import (
-    STORE_ERRORS,
-    AccessDeniedError,
-    Login,
-    StoreAccess,
-)
-from engine.checks.datastores.read.base import PacedReading, StoreCollector
-from engine.checks.datastores.read.clients import ClientDirectory
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.host.readings import reading
 from engine.integrations.redis.queue_keys import (
     MARKER_PATTERNS,
     REGISTRY_PATTERNS,
@@ -39,7 +24,22 @@ from engine.integrations.redis.queue_keys import (
 from engine.integrations.redis.read.attribution import Attribution, Client
 from engine.integrations.redis.read.collector import MAX_LISTED_CLIENTS
 from engine.integrations.redis.read.connection import Command, RedisConnection, client_address
-from engine.work.read.consumers import BrokerCollector, ConsumerReader, QueueWatch
+from engine.observe.checks.collector import CheckContext, CollectorResult
+from engine.observe.checks.datastores.consumers import BULL
+from engine.observe.checks.datastores.held_jobs import consumer_finding
+from engine.observe.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
+from engine.observe.checks.datastores.queues import QUEUE_CHECKS
+from engine.observe.checks.datastores.read.access import (
+    STORE_ERRORS,
+    AccessDeniedError,
+    Login,
+    StoreAccess,
+)
+from engine.observe.checks.datastores.read.base import PacedReading, StoreCollector
+from engine.observe.checks.datastores.read.clients import ClientDirectory
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.host.readings import reading
+from engine.observe.work.read.consumers import BrokerCollector, ConsumerReader, QueueWatch
 
 MAX_DATABASES = 16
 SCAN_COUNT = 1_000

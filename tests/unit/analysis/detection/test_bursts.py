@@ -2,9 +2,9 @@
 
 import random
 
-from engine.analysis.detection.bursts import MAX_BURST_BINS, MAX_NATS_PER_BIN, BurstLengths
-from engine.analysis.detection.cusum_table import FAILED, CusumKey, CusumTable
-from engine.telemetry.bins import BIN_S
+from engine.agents.analysis.detection.bursts import MAX_BURST_BINS, MAX_NATS_PER_BIN, BurstLengths
+from engine.agents.analysis.detection.cusum_table import FAILED, CusumKey, CusumTable
+from engine.observe.telemetry.bins import BIN_S
 
 FINE = 40
 """Number of failure-free bins before and between bursts."""

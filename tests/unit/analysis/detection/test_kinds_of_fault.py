@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.analysis.diagnosis.finding import find_root_cause
-from engine.telemetry.history import History
-from engine.telemetry.recording import TelemetryRecording, known_at_s
-from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from engine.agents.analysis.diagnosis.finding import find_root_cause
+from engine.observe.telemetry.history import History
+from engine.observe.telemetry.recording import TelemetryRecording, known_at_s
+from engine.observe.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from lab.evaluation.method_types import ReplayAlarm
 from lab.evaluation.own_detector import MultiServiceDetector
 from tests.little_system import (

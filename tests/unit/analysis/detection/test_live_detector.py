@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from engine.analysis.detection.live_detector import LiveDetector
-from engine.analysis.detection.metric_groups import MAX_GROUP_SIGNALS, MetricGroups
+from engine.agents.analysis.detection.live_detector import LiveDetector
+from engine.agents.analysis.detection.metric_groups import MAX_GROUP_SIGNALS, MetricGroups
 from engine.core.types import SignalKind
-from engine.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
+from engine.observe.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
 
 STEP_S = 15.0
 NAMES = [f"s{number}" for number in range(6)]

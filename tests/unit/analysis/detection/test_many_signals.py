@@ -4,9 +4,9 @@ import random
 
 import pytest
 
-from engine.analysis.detection.bursts import MAX_NATS_PER_BIN
-from engine.analysis.detection.incidents import MAX_OPEN, IncidentGrouper
-from engine.analysis.detection.multivariate import (
+from engine.agents.analysis.detection.bursts import MAX_NATS_PER_BIN
+from engine.agents.analysis.detection.incidents import MAX_OPEN, IncidentGrouper
+from engine.agents.analysis.detection.multivariate import (
     WARM_UP_STEPS,
     MultivariateDetector,
     ServiceOutlier,

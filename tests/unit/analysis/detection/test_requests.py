@@ -7,28 +7,28 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.analysis.detection.cusum_table import (
+from engine.agents.analysis.detection.cusum_table import (
     ERROR_LOG_SPIKE,
     FAILED,
     WARM_UP_S,
     CusumKey,
     CusumTable,
 )
-from engine.analysis.detection.log_surges import LogSurges
-from engine.analysis.detection.persistence import (
+from engine.agents.analysis.detection.log_surges import LogSurges
+from engine.agents.analysis.detection.persistence import (
     MIN_BINS,
     MIN_OBSERVATIONS,
     THRESHOLD,
     FailureCusum,
 )
-from engine.analysis.detection.requests import (
+from engine.agents.analysis.detection.requests import (
     LATE_IN,
     LATE_WORK,
     MISSING,
     RequestMonitor,
 )
-from engine.telemetry.bins import BIN_S
-from engine.telemetry.records import LogRecord, TraceSpan
+from engine.observe.telemetry.bins import BIN_S
+from engine.observe.telemetry.records import LogRecord, TraceSpan
 
 BROKEN_S = WARM_UP_S + 300.0
 END_S = BROKEN_S + 120.0

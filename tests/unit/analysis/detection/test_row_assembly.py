@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from engine.analysis.detection.row_assembly import Row, RowAssembler
+from engine.agents.analysis.detection.row_assembly import Row, RowAssembler
 
 STEP_S = 60.0
 SIGNALS = [(service, metric) for service in "abc" for metric in ("cpu", "p50", "memory", "ops")]

@@ -2,12 +2,12 @@
 
 import pytest
 
-from engine.analysis.diagnosis.culprit import NONE, blame
-from engine.analysis.diagnosis.diffs import ChangeRisk, changed_lines, read_diff
-from engine.analysis.diagnosis.finding import find_root_cause
-from engine.analysis.diagnosis.onset import onset_s
-from engine.telemetry.context import ChangeEvent, ExternalPage
-from engine.telemetry.history import History
+from engine.agents.analysis.diagnosis.culprit import NONE, blame
+from engine.agents.analysis.diagnosis.diffs import ChangeRisk, changed_lines, read_diff
+from engine.agents.analysis.diagnosis.finding import find_root_cause
+from engine.agents.analysis.diagnosis.onset import onset_s
+from engine.observe.telemetry.context import ChangeEvent, ExternalPage
+from engine.observe.telemetry.history import History
 from tests.little_system import END_S, ONSET_S, ServiceFailure, history
 
 POOL = "@@ pool.py @@\n-    max_connections = 50\n+    max_connections = 2\n-    timeout = 5\n+    timeout = 1"

@@ -2,9 +2,9 @@
 
 from msgspec.structs import replace
 
-from engine.analysis.diagnosis.calls import DependencyGraph, symptoms_by_service
-from engine.analysis.diagnosis.evidence import EvidenceKind
-from engine.analysis.diagnosis.facts import (
+from engine.agents.analysis.diagnosis.calls import DependencyGraph, symptoms_by_service
+from engine.agents.analysis.diagnosis.evidence import EvidenceKind
+from engine.agents.analysis.diagnosis.facts import (
     FINDING_WEIGHT,
     MIN_FINDING_WEIGHT,
     SYMPTOM,
@@ -12,7 +12,7 @@ from engine.analysis.diagnosis.facts import (
     fact_reasons,
     follows_change,
 )
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
 
 CALLED = DependencyGraph(
     {"front": frozenset({"front"}), "stock": frozenset({"stock", "front"})}, {}

@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.analysis.diagnosis.evidence import EvidenceKind
-from engine.analysis.diagnosis.finding import RootCauseResult, find_root_cause
-from engine.analysis.diagnosis.skipped_work import LINES
-from engine.telemetry.context import ExternalPage
-from engine.telemetry.records import LogRecord, MetricPoint
+from engine.agents.analysis.diagnosis.evidence import EvidenceKind
+from engine.agents.analysis.diagnosis.finding import RootCauseResult, find_root_cause
+from engine.agents.analysis.diagnosis.skipped_work import LINES
+from engine.observe.telemetry.context import ExternalPage
+from engine.observe.telemetry.records import LogRecord, MetricPoint
 from tests.little_system import END_S, ONSET_S, SERVICES, STEP_S, Record, ServiceFailure, history
 
 BELOW = [name for name in SERVICES if name != "front"]

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.analysis.diagnosis.merging import merge_rankings
+from engine.agents.analysis.diagnosis.merging import merge_rankings
 
 names = st.sampled_from(["a", "b", "c", "d"])
 opinions = st.dictionaries(names, st.floats(0, 1e6), max_size=4)

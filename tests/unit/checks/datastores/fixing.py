@@ -5,11 +5,11 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
-from engine.consensus.cluster.finding_refs import ledger_finding
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import CloseIdleConnections, OutcomeKind, StopQuery
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.fleet.finding_refs import ledger_finding
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.databases import (
     CloseIdleConnectionsHandler,
     Databases,

@@ -11,11 +11,11 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from chaos.fleet.stores import accessible_binaries
-from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.checks.datastores.collectors import datastore_collectors
-from engine.checks.model import FindingSeverity
 from engine.core.process.server_binaries import postgres_bin_directory, redis_server
-from engine.host.processes import arguments_of
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
+from engine.observe.checks.datastores.collectors import datastore_collectors
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.host.processes import arguments_of
 from tests.replayed import record, replay
 
 OWNER = pwd.getpwnam("nobody") if os.geteuid() == 0 else pwd.getpwuid(os.geteuid())

@@ -10,13 +10,13 @@ import pg8000.native
 import pytest
 import redis as driver
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read.access import locate
-from engine.checks.datastores.read.credentials import load_account
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.cli.monitoring_accounts import offer_accounts, offer_monitoring_accounts
+from engine.cli.connect.monitoring_accounts import offer_accounts, offer_monitoring_accounts
 from engine.core.paths import DataPaths
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.datastores.read.access import locate
+from engine.observe.checks.datastores.read.credentials import load_account
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.platforms.discovered import DiscoveredService
 from tests.unit.checks.datastores.servers import OWNER, Monitor, postgres, redis
 
 pytestmark = pytest.mark.fleet

@@ -9,12 +9,12 @@ from pathlib import Path
 import pymysql
 import pytest
 
-from engine.checks.collector import CheckUnavailableError, ServiceTarget
-from engine.checks.datastores.profile import Admission
-from engine.cli.monitoring_accounts import offer_accounts
+from engine.cli.connect.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
 from engine.integrations.mysql.admission import mariadb_admission
 from engine.integrations.postgres.admission import postgres_admission
+from engine.observe.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.observe.checks.datastores.profile import Admission
 from tests.programs import MACHINE_PATH, installed
 from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, running, until
 

@@ -5,17 +5,17 @@ import sys
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.datastores.consumers import Consumer, parse_task_log, worker_command
-from engine.checks.datastores.queue_history import QueueHistory
-from engine.checks.datastores.queue_reading import QueueReading
-from engine.checks.datastores.queues import stalled_worker
-from engine.checks.datastores.settings import StoreType
-from engine.checks.datastores.store import Store
-from engine.checks.model import CheckReport, CollectorStatus, FindingSeverity
+from engine.agents.recording.host_redaction import HostRedactor
 from engine.core.redaction import redact_example
-from engine.recording.host_redaction import HostRedactor
-from engine.work.read.consumers import ConsumerReader
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.datastores.consumers import Consumer, parse_task_log, worker_command
+from engine.observe.checks.datastores.queue_history import QueueHistory
+from engine.observe.checks.datastores.queue_reading import QueueReading
+from engine.observe.checks.datastores.queues import stalled_worker
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.model import CheckReport, CollectorStatus, FindingSeverity
+from engine.observe.work.read.consumers import ConsumerReader
 from tests.unit.checks.datastores.servers import running, until
 
 INFO, WARNING, CRITICAL = FindingSeverity

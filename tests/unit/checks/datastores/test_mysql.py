@@ -10,12 +10,12 @@ from pathlib import Path
 import pymysql
 import pytest
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read.credentials import load_account
-from engine.checks.datastores.read.sql_collector import CACHE_S
-from engine.checks.model import FindingSeverity
-from engine.cli.monitoring_accounts import offer_accounts
+from engine.cli.connect.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.datastores.read.credentials import load_account
+from engine.observe.checks.datastores.read.sql_collector import CACHE_S
+from engine.observe.checks.model import FindingSeverity
 from tests.programs import MACHINE_PATH
 from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, running, until
 from tests.unit.checks.datastores.test_admission import PROGRAM, needs_mysql

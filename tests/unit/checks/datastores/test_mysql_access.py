@@ -4,13 +4,13 @@ from contextlib import closing
 
 import pytest
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.datastores.read.access import StoreError, locate
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.integrations.mysql.rds import rds_signal_statement
 from engine.integrations.mysql.read import signals as mysql_signals
 from engine.integrations.mysql.read.collector import read_sessions
 from engine.integrations.mysql.read.connection import MysqlConnection
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.datastores.read.access import StoreError, locate
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
 from tests.unit.checks.datastores.servers import Monitor, until
 from tests.unit.checks.datastores.test_mysql import monitor, pytestmark, run, server, started
 

@@ -6,9 +6,9 @@ from contextlib import suppress
 import pymysql
 import pytest
 
-from engine.checks.datastores import fix_targets, locks
 from engine.core.types import CloseIdleConnections, StopQuery
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.datastores import fix_targets, locks
+from engine.observe.platforms.tools import ActionRefusedError
 from tests.unit.checks.datastores.fixing import Fixer
 from tests.unit.checks.datastores.servers import until
 from tests.unit.checks.datastores.test_mysql import monitor, pytestmark, run, server, started

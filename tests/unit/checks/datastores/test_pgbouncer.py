@@ -9,14 +9,14 @@ from pathlib import Path
 import pg8000.native
 import pytest
 
-from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.checks.datastores import fix_targets, locks, pooling
-from engine.checks.datastores.collectors import datastore_collectors, store_types
-from engine.checks.datastores.connections import POOL_EXHAUSTED
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.checks.model import FindingSeverity
 from engine.core.types import ObjectRef, StopQuery
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
+from engine.observe.checks.datastores import fix_targets, locks, pooling
+from engine.observe.checks.datastores.collectors import datastore_collectors, store_types
+from engine.observe.checks.datastores.connections import POOL_EXHAUSTED
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions import databases
 from tests.unit.checks.datastores.fixing import Fixer
 from tests.unit.checks.datastores.servers import (

@@ -10,11 +10,11 @@ from pathlib import Path
 import pg8000.native
 import pytest
 
-from engine.checks.collector import CheckUnavailableError
-from engine.checks.datastores.read.access import locate
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.checks.model import CheckedObject, FindingSeverity
 from engine.integrations.postgres.read.connection import PostgresConnection
+from engine.observe.checks.collector import CheckUnavailableError
+from engine.observe.checks.datastores.read.access import locate
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.checks.model import CheckedObject, FindingSeverity
 from tests.unit.checks.datastores import servers
 from tests.unit.checks.datastores.servers import AS_OWNER, OWNER, Monitor, postgres, until
 from tests.unit.incidents.mcp_tools.live_shop import live_tools

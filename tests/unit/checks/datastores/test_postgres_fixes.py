@@ -9,18 +9,18 @@ import pg8000.native
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.datastores import fix_targets, locks
-from engine.checks.datastores.settings import DatastoreConfig
-from engine.checks.runner import CheckScheduler
-from engine.cli.doctor_instance import database_rights
-from engine.cli.finding import DoctorStatus
-from engine.cli.monitoring_accounts import offer_accounts
-from engine.cli.prompts import TerminalPrompter
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.common.prompts import TerminalPrompter
+from engine.cli.connect.monitoring_accounts import offer_accounts
+from engine.cli.doctor.instance import database_rights
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import CloseIdleConnections, ObjectRef, StopQuery
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.datastores import fix_targets, locks
+from engine.observe.checks.datastores.settings import DatastoreConfig
+from engine.observe.checks.runner import CheckScheduler
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions import databases
 from engine.server.delivery.check_socket import serve_check_socket
 from tests.unit.checks.datastores.fixing import Fixer

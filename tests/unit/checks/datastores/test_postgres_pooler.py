@@ -7,13 +7,13 @@ from pathlib import Path
 import pg8000.native
 import pytest
 
-from engine.changes.read.schemas import SchemaObserver
-from engine.checks.collector import CheckContext, CheckUnavailableError
-from engine.checks.datastores import locks
-from engine.checks.datastores.read.access import StoreError, locate
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.core.types import StopQuery
 from engine.integrations.postgres.read.connection import PostgresConnection
+from engine.observe.changes.read.schemas import SchemaObserver
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError
+from engine.observe.checks.datastores import locks
+from engine.observe.checks.datastores.read.access import StoreError, locate
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
 from tests.unit.checks.datastores.fixing import Fixer
 from tests.unit.checks.datastores.servers import (
     AS_OWNER,

@@ -9,13 +9,13 @@ from types import SimpleNamespace
 import pg8000.native
 import pytest
 
-from engine.checks.collector import CheckContext
-from engine.checks.datastores.read.access import locate
-from engine.checks.datastores.read.accounts import is_replica
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.checks.model import CheckReport, FindingSeverity
 from engine.integrations.postgres.read.standby import primary_address
-from engine.summary.failover import orphaned_replicas
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.datastores.read.access import locate
+from engine.observe.checks.datastores.read.accounts import is_replica
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.outputs.summary.failover import orphaned_replicas
 from tests.unit.checks.datastores.servers import (
     AS_OWNER,
     OWNER,

@@ -11,11 +11,11 @@ from contextlib import closing
 
 import pytest
 
-from engine.checks.collector import CheckUnavailableError, ServiceTarget
-from engine.checks.datastores.read.credentials import load_account
-from engine.checks.model import FindingSeverity
-from engine.cli.monitoring_accounts import offer_accounts
+from engine.cli.connect.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
+from engine.observe.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.observe.checks.datastores.read.credentials import load_account
+from engine.observe.checks.model import FindingSeverity
 from tests.programs import MACHINE_PATH
 from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, running, until
 

@@ -11,11 +11,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from engine.checks.collector import CheckUnavailableError
-from engine.checks.datastores.settings import DatastoreConfig
-from engine.checks.model import FindingSeverity
-from engine.host.effects import ProgramTest
-from engine.host.local import HOST
+from engine.observe.checks.collector import CheckUnavailableError
+from engine.observe.checks.datastores.settings import DatastoreConfig
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.host.effects import ProgramTest
+from engine.observe.host.local import HOST
 from tests.programs import MACHINE_PATH
 from tests.unit.checks.datastores.servers import Monitor, free_port, running, until
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.checks.datastores.profile import PROFILES
-from engine.checks.datastores.settings import StoreType
-from engine.platforms.discovered import kind_of, may_hold_queues, service_kind
+from engine.observe.checks.datastores.profile import PROFILES
+from engine.observe.checks.datastores.settings import StoreType
+from engine.observe.platforms.discovered import kind_of, may_hold_queues, service_kind
 
 
 def test_each_type_in_the_settings_has_its_integration():

@@ -8,11 +8,11 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 import redis as driver
 
-from engine.checks.collector import CheckUnavailableError, ServiceTarget
-from engine.checks.datastores.read import base
-from engine.checks.datastores.settings import DatastoreConfig
-from engine.checks.model import FindingSeverity
 from engine.integrations.redis.read import attribution
+from engine.observe.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.observe.checks.datastores.read import base
+from engine.observe.checks.datastores.settings import DatastoreConfig
+from engine.observe.checks.model import FindingSeverity
 from tests.unit.checks.datastores.servers import Monitor, free_port, redis, running, until
 
 pytestmark = pytest.mark.fleet

@@ -9,14 +9,19 @@ from pathlib import Path
 import pytest
 import redis as driver
 
-from engine.changes.read.schemas import SchemaObserver
-from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.checks.datastores.read.access import Login, LoginRejectedError, StoreError, locate
-from engine.checks.datastores.read.credentials import StoredAccount, save_account
-from engine.checks.datastores.read.rejections import Attempt, RejectedLogins
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.cli.monitoring_accounts import offer_accounts
+from engine.cli.connect.monitoring_accounts import offer_accounts
 from engine.core.paths import DataPaths
+from engine.observe.changes.read.schemas import SchemaObserver
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
+from engine.observe.checks.datastores.read.access import (
+    Login,
+    LoginRejectedError,
+    StoreError,
+    locate,
+)
+from engine.observe.checks.datastores.read.credentials import StoredAccount, save_account
+from engine.observe.checks.datastores.read.rejections import Attempt, RejectedLogins
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
 from tests.unit.checks.datastores.servers import Monitor, redis
 from tests.unit.checks.datastores.test_admission import mysql_after, needs_mysql
 

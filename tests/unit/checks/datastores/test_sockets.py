@@ -6,13 +6,13 @@ from contextlib import suppress
 
 import pytest
 
-from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.host import sockets
-from engine.host.sockets import Endpoint, open_socket
 from engine.integrations.mysql.read.connection import MysqlConnection
 from engine.integrations.postgres.read.connection import PostgresConnection
 from engine.integrations.redis.read.connection import RedisConnection
+from engine.observe.checks.datastores.read.access import Login, StoreAccess, StoreError
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.host import sockets
+from engine.observe.host.sockets import Endpoint, open_socket
 
 LIMIT = 1 << 20
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.checks.datastores.sql_text import mask_literals, summarise
+from engine.observe.checks.datastores.sql_text import mask_literals, summarise
 
 POSTGRES = [
     (

@@ -3,19 +3,19 @@
 import msgspec
 import pytest
 
-from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.checks.datastores.collectors import datastore_collectors
-from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
-from engine.checks.datastores.latency import NETWORK_THRESHOLDS, LatencyHistory
-from engine.checks.datastores.locks import LockHistory
-from engine.checks.datastores.queue_history import QueueHistory
-from engine.checks.datastores.queue_reading import QueueReading
-from engine.checks.datastores.read_only import ReadOnlySetting, WriteHistory, WriteState
-from engine.checks.datastores.sessions import LockKind, Session, long_transaction_findings
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.checks.datastores.store import Store
-from engine.checks.model import FindingSeverity
 from engine.integrations.postgres.retention import wraparound_findings
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
+from engine.observe.checks.datastores.collectors import datastore_collectors
+from engine.observe.checks.datastores.connections import ConnectionHistory, ConnectionUsage
+from engine.observe.checks.datastores.latency import NETWORK_THRESHOLDS, LatencyHistory
+from engine.observe.checks.datastores.locks import LockHistory
+from engine.observe.checks.datastores.queue_history import QueueHistory
+from engine.observe.checks.datastores.queue_reading import QueueReading
+from engine.observe.checks.datastores.read_only import ReadOnlySetting, WriteHistory, WriteState
+from engine.observe.checks.datastores.sessions import LockKind, Session, long_transaction_findings
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.checks.datastores.store import Store
+from engine.observe.checks.model import FindingSeverity
 
 STORE = Store("db", StoreType.POSTGRES, ("psql",))
 INFO, WARNING, CRITICAL = FindingSeverity

@@ -15,9 +15,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.evidence.describe import blocked_workers, full_lines, summary_lines
-from engine.checks.evidence.model import (
+from engine.core.clock import SystemClock
+from engine.core.types import EvidenceSaved, Operation
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.evidence.describe import blocked_workers, full_lines, summary_lines
+from engine.observe.checks.evidence.model import (
     MAX_SNAPSHOT_BYTES,
     EvidenceSnapshot,
     ProcessState,
@@ -29,14 +31,12 @@ from engine.checks.evidence.model import (
     encode_snapshot,
     snapshot_digest,
 )
-from engine.checks.evidence.read import store
-from engine.checks.evidence.read.dumps import NO_NODE_STACK
-from engine.checks.evidence.read.store import SnapshotStore
-from engine.checks.evidence.read.workers import WorkerReader
-from engine.checks.evidence.selection import MAX_REQUESTS_PER_MINUTE, RequestLimiter
-from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
-from engine.core.clock import SystemClock
-from engine.core.types import EvidenceSaved, Operation
+from engine.observe.checks.evidence.read import store
+from engine.observe.checks.evidence.read.dumps import NO_NODE_STACK
+from engine.observe.checks.evidence.read.store import SnapshotStore
+from engine.observe.checks.evidence.read.workers import WorkerReader
+from engine.observe.checks.evidence.selection import MAX_REQUESTS_PER_MINUTE, RequestLimiter
+from engine.observe.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
 from engine.server.delivery import evidence_recorder
 from engine.server.delivery.evidence_intake import EvidenceIntake
 from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView

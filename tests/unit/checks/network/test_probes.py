@@ -2,13 +2,13 @@
 
 import socket
 
-from engine.checks.collector import CheckContext
-from engine.checks.network.collectors import NetworkCollector
-from engine.checks.network.read.connect import probe_ports
-from engine.checks.reachability import ProbeOutcome
-from engine.topology.builder import MapMemory
-from engine.topology.peers import Announcement, Endpoint, Peers
-from engine.topology.proxy.model import Address
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.network.collectors import NetworkCollector
+from engine.observe.checks.network.read.connect import probe_ports
+from engine.observe.checks.reachability import ProbeOutcome
+from engine.observe.topology.builder import MapMemory
+from engine.observe.topology.peers import Announcement, Endpoint, Peers
+from engine.observe.topology.proxy.model import Address
 
 
 def address_of(server):

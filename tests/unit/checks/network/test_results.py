@@ -2,9 +2,9 @@
 
 from msgspec.structs import replace
 
-from engine.checks.network.verdicts import CONFIRM_MS
-from engine.consensus.cluster.fleet_manifest import ServiceSpec
-from engine.telemetry.network_results import NetworkResults
+from engine.observe.checks.network.verdicts import CONFIRM_MS
+from engine.observe.fleet.manifest import ServiceSpec
+from engine.observe.telemetry.network_results import NetworkResults
 from tests.unit.agents.checked_site import FLEET as SITE
 from tests.unit.checks.network.test_verdicts import LOST, NOW_MS, OK, REFUSED, machine, probe
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.checks.model import CheckReport
-from engine.checks.network.verdicts import Machine, network_findings
-from engine.checks.reachability import PathProbe, ProbeOutcome
-from engine.checks.traffic_readings import ServiceSockets
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.network.verdicts import Machine, network_findings
+from engine.observe.checks.reachability import PathProbe, ProbeOutcome
+from engine.observe.checks.traffic_readings import ServiceSockets
 
 NOW_MS = 1_000_000
 OK, REFUSED, LOST = ProbeOutcome

@@ -12,23 +12,23 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext
-from engine.checks.collectors import machine_collectors
-from engine.checks.model import FindingSeverity, Measurement
-from engine.checks.plugins.output import parse_output
-from engine.checks.plugins.read.plugin import PluginCollector
-from engine.checks.plugins.settings import CommandCheckConfig
-from engine.checks.printing import report_data
-from engine.checks.runner import CheckScheduler
-from engine.checks.settings import ChecksConfig
 from engine.config.loader import read_settings
-from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Manifest, Objective
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.redaction import redact_example
-from engine.host.local import HOST
-from engine.host.procfs import read_process_state
-from engine.telemetry.check_results import CheckResults
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.collectors import machine_collectors
+from engine.observe.checks.model import FindingSeverity, Measurement
+from engine.observe.checks.plugins.output import parse_output
+from engine.observe.checks.plugins.read.plugin import PluginCollector
+from engine.observe.checks.plugins.settings import CommandCheckConfig
+from engine.observe.checks.printing import report_data
+from engine.observe.checks.runner import CheckScheduler
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.fleet.manifest import EXTERNAL_CALLER, Manifest, Objective
+from engine.observe.host.local import HOST
+from engine.observe.host.procfs import read_process_state
+from engine.observe.telemetry.check_results import CheckResults
 from tests.until import until
 
 PLUGINS = Path("/usr/lib/nagios/plugins")

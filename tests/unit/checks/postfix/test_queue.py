@@ -7,12 +7,12 @@ import time
 
 import pytest
 
-from engine.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
-from engine.checks.collectors import machine_collectors
-from engine.checks.model import FindingSeverity
-from engine.checks.settings import ChecksConfig
 from engine.integrations.postfix import read
 from engine.integrations.postfix.deferrals import Reason, parse_deferrals
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
+from engine.observe.checks.collectors import machine_collectors
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.settings import ChecksConfig
 from tests.programs import installed
 from tests.replayed import record, replay
 

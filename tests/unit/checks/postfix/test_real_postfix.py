@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.model import FindingSeverity
-from engine.host.processes import name_of, process_tree
 from engine.integrations.postfix.collectors import queue_collectors
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.host.processes import name_of, process_tree
 from tests.fleet.namespaces import first_process, needs_namespaces
 from tests.replayed import record, replay
 from tests.until import wait_until

@@ -4,7 +4,7 @@ import gzip
 
 import pytest
 
-from engine.checks.sites.error_pages import is_error_page, is_unfinished, page_text
+from engine.observe.checks.sites.error_pages import is_error_page, is_unfinished, page_text
 
 HTML = "text/html; charset=utf-8"
 

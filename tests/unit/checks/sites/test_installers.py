@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.checks.sites.error_pages import is_installer, resembles_installer
+from engine.observe.checks.sites.error_pages import is_installer, resembles_installer
 
 MENU = '<a href="/docs/">Docs</a>' * 20
 PASSWORD = '<input type="password" name="secret">'

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceFiles, ServiceTarget
-from engine.checks.sites.collectors import SiteCollector
-from engine.topology.model import SystemMap
+from engine.observe.checks.collector import CheckContext, ServiceFiles, ServiceTarget
+from engine.observe.checks.sites.collectors import SiteCollector
+from engine.observe.topology.model import SystemMap
 from tests.unit.checks.sites.test_page_shapes import NOTICE
 from tests.unit.checks.sites.test_real_verdicts import reply, server  # noqa: F401
 

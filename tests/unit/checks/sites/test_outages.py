@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.checks.sites.history import ProbeHistory, ProbeResult
-from engine.checks.sites.outages import separated
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.observe.checks.sites.history import ProbeHistory, ProbeResult
+from engine.observe.checks.sites.outages import separated
 
 
 def probed(*results):

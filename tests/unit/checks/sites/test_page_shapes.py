@@ -6,8 +6,8 @@ from string import ascii_lowercase
 
 import pytest
 
-from engine.checks.sites.error_pages import MAX_BODY_BYTES, is_error_page
-from engine.checks.sites.page_shapes import PageChange, compare_shapes, shape_of
+from engine.observe.checks.sites.error_pages import MAX_BODY_BYTES, is_error_page
+from engine.observe.checks.sites.page_shapes import PageChange, compare_shapes, shape_of
 
 
 def page(title="Tennis club", parts=26, items=12, prefix="box", sheet="club"):

@@ -1,11 +1,11 @@
 """A closed incident does not turn a warning about a site into an outage."""
 
-from engine.checks.sites.findings import site_warnings
-from engine.checks.sites.history import ProbeHistory, ProbeResult
-from engine.checks.sites.targets import PageTarget
-from engine.summary.findings import as_past, reported_finding
-from engine.topology.model import Site
-from engine.topology.proxy.model import Address
+from engine.observe.checks.sites.findings import site_warnings
+from engine.observe.checks.sites.history import ProbeHistory, ProbeResult
+from engine.observe.checks.sites.targets import PageTarget
+from engine.observe.topology.model import Site
+from engine.observe.topology.proxy.model import Address
+from engine.outputs.summary.findings import as_past, reported_finding
 
 
 def test_a_site_that_may_be_broken_was_not_down():

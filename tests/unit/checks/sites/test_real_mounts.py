@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.traffic.visited_pages import VisitedPage
+from engine.observe.checks.traffic.visited_pages import VisitedPage
 from tests.programs import require
 from tests.unit.checks.sites.test_real_sites import Server
 from tests.unit.topology.test_real_proxies import MODULES, wait_until

@@ -12,12 +12,12 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.mapping.collectors import MapCollector
-from engine.checks.model import FindingSeverity
-from engine.checks.sites.collectors import SiteCollector
-from engine.checks.sites.settings import SiteConfig
-from engine.topology.model import Provenance
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.mapping.collectors import MapCollector
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.sites.collectors import SiteCollector
+from engine.observe.checks.sites.settings import SiteConfig
+from engine.observe.topology.model import Provenance
 from tests.programs import require
 from tests.unit.topology.test_real_proxies import wait_until
 

@@ -12,16 +12,16 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.acceptance import Acceptance
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.mapping.collectors import MapCollector
-from engine.checks.model import CheckReport, FindingSeverity
-from engine.checks.sites.collectors import SiteCollector
-from engine.checks.sites.settings import SiteConfig
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.settings import TrafficConfig
+from engine.observe.checks.acceptance import Acceptance
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.mapping.collectors import MapCollector
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.checks.sites.collectors import SiteCollector
+from engine.observe.checks.sites.settings import SiteConfig
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.walk.model import WalkedService
 from engine.server.walks.machine_walks import run_walks
-from engine.walk.model import WalkedService
 from tests.programs import require
 from tests.unit.checks.sites.test_page_shapes import INSTALLER, NOTICE, REDESIGN, page
 from tests.unit.topology.test_real_proxies import wait_until
@@ -129,8 +129,8 @@ class Server:
 @pytest.fixture
 def server(tmp_path, monkeypatch):
     require("nginx")
-    monkeypatch.setattr("engine.checks.sites.read.probes.OPTIONAL_TIMEOUT_S", 60)
-    monkeypatch.setattr("engine.walk.walker._resolution", lambda *_: ())
+    monkeypatch.setattr("engine.observe.checks.sites.read.probes.OPTIONAL_TIMEOUT_S", 60)
+    monkeypatch.setattr("engine.observe.walk.walker._resolution", lambda *_: ())
     with ExitStack() as stack:
         yield Server(tmp_path, stack)
 
@@ -301,7 +301,9 @@ def test_a_site_is_not_up_while_a_replica_behind_the_probed_one_fails(server, mo
     server.stack.callback(released.set)
     answers = {"hangs": lambda _: released.wait() and b"", "fails": reply(500), "": reply()}
     server.other.pages["/"] = answers[fault]
-    monkeypatch.setattr("engine.checks.sites.read.probes.TIMEOUT_S", 3 if fault == "hangs" else 60)
+    monkeypatch.setattr(
+        "engine.observe.checks.sites.read.probes.TIMEOUT_S", 3 if fault == "hangs" else 60
+    )
     first, second = (f"server 127.0.0.1:{it.server_port}" for it in (server.app, server.other))
     pool = f"}} upstream pool {{ {first} weight=100; {second};"
     server.start("location / { proxy_pass http://pool; }" + pool)

@@ -3,16 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.sites.browsing import visit_page
-from engine.checks.sites.findings import is_minor
-from engine.checks.sites.history import ProbeHistory, ProbeResult
-from engine.checks.sites.settings import SiteConfig
-from engine.checks.sites.targets import backend_targets, page_targets
-from engine.checks.traffic.log_fields import Request
-from engine.checks.traffic.visited_pages import VisitedPages
-from engine.host.http_messages import ExchangeFault, PageReply
-from engine.topology.model import Route, Site
-from engine.topology.proxy.model import Address, RouteKind
+from engine.observe.checks.sites.browsing import visit_page
+from engine.observe.checks.sites.findings import is_minor
+from engine.observe.checks.sites.history import ProbeHistory, ProbeResult
+from engine.observe.checks.sites.settings import SiteConfig
+from engine.observe.checks.sites.targets import backend_targets, page_targets
+from engine.observe.checks.traffic.log_fields import Request
+from engine.observe.checks.traffic.visited_pages import VisitedPages
+from engine.observe.host.http_messages import ExchangeFault, PageReply
+from engine.observe.topology.model import Route, Site
+from engine.observe.topology.proxy.model import Address, RouteKind
 
 FRONT = Route("/", RouteKind.UPSTREAM, (Address("127.0.0.1", 1),), ("app",))
 SITE = Site("a.test", "proxy", ("a.test",), Address("127.0.0.1", 80), routes=(FRONT,))

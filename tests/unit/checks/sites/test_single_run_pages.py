@@ -1,15 +1,15 @@
 """``inspect`` compares pages with those that an instance has learned, or says that it cannot."""
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.collectors import machine_collectors
-from engine.checks.model import CheckReport
-from engine.checks.printing import InspectionStatus, overall_status, report_lines
-from engine.checks.settings import ChecksConfig
-from engine.checks.sites.collectors import SiteCollector
-from engine.checks.synthetic.collectors import STATE_DIRECTORY
-from engine.cli.inspect import find_credentials_dir, find_learned_dir
-from engine.cli.instance_config import data_dir_for
+from engine.cli.common.instance_config import data_dir_for
+from engine.cli.inspect.command import find_credentials_dir, find_learned_dir
 from engine.core.paths import DataPaths
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.collectors import machine_collectors
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.printing import InspectionStatus, overall_status, report_lines
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.sites.collectors import SiteCollector
+from engine.observe.checks.synthetic.collectors import STATE_DIRECTORY
 from engine.server.inspection import uncompared_pages
 from tests.unit.checks.sites.test_page_shapes import NOTICE
 from tests.unit.checks.sites.test_real_verdicts import reply, server  # noqa: F401

@@ -3,8 +3,8 @@
 import pytest
 from cryptography import x509
 
-from engine.checks.synthetic.certificates import TlsEndpoint
-from engine.checks.synthetic.read import certificates, tls
+from engine.observe.checks.synthetic.certificates import TlsEndpoint
+from engine.observe.checks.synthetic.read import certificates, tls
 from tests.replayed import replayed
 from tests.unit.checks.synthetic.servers import PEM, issue, presenting, serving
 from tests.unit.checks.synthetic.test_certificates import CRITICAL, ROOT, SITE, WARNING, found

@@ -3,11 +3,11 @@ import time
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.model import FindingSeverity
-from engine.checks.settings import ChecksConfig
-from engine.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
-from engine.checks.synthetic.settings import CertificateConfig
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
+from engine.observe.checks.synthetic.settings import CertificateConfig
 from tests.unit.checks.synthetic.servers import PEM, issue, presenting, serving
 
 INFO, WARNING, CRITICAL = FindingSeverity

@@ -4,15 +4,15 @@ import gzip
 import aiohttp
 import pytest
 
-from engine.checks.synthetic import expectation
-from engine.checks.synthetic.expectation import BodyExpectation
 from engine.config.loader import read_settings
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.telemetry import probe_failures
-from engine.telemetry.adapters.health_checks import HealthChecker
-from engine.telemetry.adapters.health_probe import probe
-from engine.telemetry.healthy_once import HealthyOnceUrls
+from engine.observe.checks.synthetic import expectation
+from engine.observe.checks.synthetic.expectation import BodyExpectation
+from engine.observe.telemetry import probe_failures
+from engine.observe.telemetry.adapters.health_checks import HealthChecker
+from engine.observe.telemetry.adapters.health_probe import probe
+from engine.observe.telemetry.healthy_once import HealthyOnceUrls
 from tests.single_reads import check_once
 from tests.unit.checks.synthetic.servers import serving
 

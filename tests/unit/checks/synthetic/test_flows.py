@@ -6,12 +6,12 @@ from urllib.parse import parse_qs
 import msgspec
 import pytest
 
-from engine.checks.collector import CheckContext, CheckUnavailableError
-from engine.checks.model import FindingSeverity
-from engine.checks.settings import ChecksConfig
-from engine.checks.synthetic.flows import USER_AGENT
-from engine.checks.synthetic.read.flows import FlowCollector
-from engine.checks.synthetic.settings import FlowConfig
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.checks.synthetic.flows import USER_AGENT
+from engine.observe.checks.synthetic.read.flows import FlowCollector
+from engine.observe.checks.synthetic.settings import FlowConfig
 from tests.unit.checks.synthetic.servers import PEM, issue, presenting, serving
 
 PASSWORD = "c0rrect h&rse"

@@ -6,15 +6,19 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.collector import CheckContext, CheckUnavailableError
-from engine.checks.model import FindingSeverity
-from engine.checks.synthetic.heartbeats import ping_path
-from engine.checks.synthetic.read.heartbeats import SECRET_FILE, JobFileCollector, PingCollector
-from engine.checks.synthetic.settings import HeartbeatConfig
-from engine.cli.doctor_heartbeats import examine_heartbeats
-from engine.cli.redacted_output import redacted_output
+from engine.cli.common.redacted_output import redacted_output
+from engine.cli.doctor.heartbeats import examine_heartbeats
 from engine.core.paths import DataPaths
-from engine.host import files
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.synthetic.heartbeats import ping_path
+from engine.observe.checks.synthetic.read.heartbeats import (
+    SECRET_FILE,
+    JobFileCollector,
+    PingCollector,
+)
+from engine.observe.checks.synthetic.settings import HeartbeatConfig
+from engine.observe.host import files
 from tests.until import wait_until
 
 INFO, WARNING, CRITICAL = FindingSeverity
@@ -112,7 +116,7 @@ def test_doctor_shows_the_url(receiver, tmp_path, capsys):
         f'service = [{{name = "web"}}]\n[checks]\nheartbeat_listen = "{receiver.address}"\n'
         'heartbeat = [{name = "backup", period = "1h"}]'
     )
-    with redacted_output("engine.cli.doctor"):
+    with redacted_output("engine.cli.doctor.command"):
         (finding,) = examine_heartbeats(tmp_path)
         sys.stdout.write(finding.detail)
     assert f"http://{receiver.address}{receiver.path}" in capsys.readouterr().out

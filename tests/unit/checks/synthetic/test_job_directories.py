@@ -5,9 +5,9 @@ import time
 
 import pytest
 
-from engine.checks.collector import CheckContext
-from engine.checks.synthetic.read.heartbeats import JobFileCollector
-from engine.checks.synthetic.settings import HeartbeatConfig
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.synthetic.read.heartbeats import JobFileCollector
+from engine.observe.checks.synthetic.settings import HeartbeatConfig
 
 
 @pytest.mark.parametrize(

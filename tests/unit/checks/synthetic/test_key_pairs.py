@@ -7,21 +7,21 @@ from contextlib import contextmanager, suppress
 import pytest
 from cryptography.hazmat.primitives import serialization
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
-from engine.checks.synthetic.certificates import TlsEndpoint
-from engine.checks.synthetic.key_pairs import KEY_MISMATCH
-from engine.checks.synthetic.read import tls
-from engine.checks.synthetic.read.certificates import RESCAN_MS, CertificateCollector
-from engine.checks.synthetic.read.key_pairs import find_mismatches
+from engine.agents.diagnosis.inspection import decide_inspection
+from engine.agents.diagnosis.model import Strength
+from engine.agents.recording.host_redaction import HostRedactor
 from engine.core.redaction import redact_example
-from engine.diagnosis.inspection import decide_inspection
-from engine.diagnosis.model import Strength
-from engine.host.recording import RecordingHost, ReplayingHost, observing
-from engine.recording.host_redaction import HostRedactor
-from engine.summary.builder import build_summary
-from engine.summary.formatting import headline
-from engine.topology.proxy.model import ProxyConfig, VirtualHost
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
+from engine.observe.checks.synthetic.certificates import TlsEndpoint
+from engine.observe.checks.synthetic.key_pairs import KEY_MISMATCH
+from engine.observe.checks.synthetic.read import tls
+from engine.observe.checks.synthetic.read.certificates import RESCAN_MS, CertificateCollector
+from engine.observe.checks.synthetic.read.key_pairs import find_mismatches
+from engine.observe.host.recording import RecordingHost, ReplayingHost, observing
+from engine.observe.topology.proxy.model import ProxyConfig, VirtualHost
+from engine.outputs.summary.builder import build_summary
+from engine.outputs.summary.formatting import headline
 from tests.programs import installed, require
 from tests.unit.agents.checked_site import CHECKS, PROXY
 from tests.unit.agents.test_site_outages import server_with

@@ -4,20 +4,26 @@ import json
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.traffic.clients import ClientResolver, verified_count
-from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.checks.traffic.declared_formats import declared_logs
-from engine.checks.traffic.formats import AccessLogParser
-from engine.checks.traffic.log_fields import Request
-from engine.checks.traffic.settings import TrafficConfig
-from engine.checks.traffic.sites import ProxySites
-from engine.checks.traffic.streams import AccessLogStream
-from engine.checks.traffic.upstreams import Upstream
-from engine.checks.traffic_readings import UNPROBED_ROUTES
 from engine.integrations.nginx.configuration import COMBINED
-from engine.topology.model import Listener, Route, Service, Site, SystemMap
-from engine.topology.proxy.model import AccessLog, Address, ProxyConfig, RouteKind, VirtualHost
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.traffic.clients import ClientResolver, verified_count
+from engine.observe.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.observe.checks.traffic.declared_formats import declared_logs
+from engine.observe.checks.traffic.formats import AccessLogParser
+from engine.observe.checks.traffic.log_fields import Request
+from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.checks.traffic.sites import ProxySites
+from engine.observe.checks.traffic.streams import AccessLogStream
+from engine.observe.checks.traffic.upstreams import Upstream
+from engine.observe.checks.traffic_readings import UNPROBED_ROUTES
+from engine.observe.topology.model import Listener, Route, Service, Site, SystemMap
+from engine.observe.topology.proxy.model import (
+    AccessLog,
+    Address,
+    ProxyConfig,
+    RouteKind,
+    VirtualHost,
+)
 from tests.unit.checks.traffic.test_sites_and_times import NOW_S, critical, replayed, requests
 
 LINE = '10.0.0.1 - - [15/Jan/2027:08:00:00 +0000] "GET / HTTP/1.1" 200 1 "-" "curl"'

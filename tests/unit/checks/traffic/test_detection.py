@@ -7,14 +7,14 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.checks.acceptance import Acceptance
-from engine.checks.collector import CheckContext, CollectorResult, ServiceTarget
-from engine.checks.model import CheckFinding, FindingSeverity
-from engine.checks.traffic.baselines import Baseline
-from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.checks.traffic.monitor import Series
-from engine.checks.traffic.settings import TrafficConfig
-from engine.checks.traffic.streams import AccessLogStream
+from engine.observe.checks.acceptance import Acceptance
+from engine.observe.checks.collector import CheckContext, CollectorResult, ServiceTarget
+from engine.observe.checks.model import CheckFinding, FindingSeverity
+from engine.observe.checks.traffic.baselines import Baseline
+from engine.observe.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.observe.checks.traffic.monitor import Series
+from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.checks.traffic.streams import AccessLogStream
 
 PATHS = ("/", "/", "/issues/7", "/wiki", "/login")
 
@@ -238,7 +238,7 @@ def test_a_log_that_is_read_again_leaves_its_baseline_alone(usual_ms: int, logge
 def test_a_single_run_reads_no_stored_durations(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("engine.checks.stored_value._read", pytest.fail)
+    monkeypatch.setattr("engine.observe.checks.stored_value._read", pytest.fail)
     site = Site().restart_monitor(tmp_path)
     site.collector.collect(CheckContext(now_ms=site.now_ms, once=True))
     site.collector.close()

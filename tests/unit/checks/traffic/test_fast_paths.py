@@ -9,22 +9,22 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.checks.traffic import batches, load
-from engine.checks.traffic.clients import is_health_path, is_own_probe
-from engine.checks.traffic.load import CLIENT, ROUTE, USER_AGENT, SiteLoad, Tally
-from engine.checks.traffic.log_fields import Request
-from engine.checks.traffic.monitor import LogMonitor
-from engine.checks.traffic.routes import (
+from engine.core.net.host_names import _parse_outside_network, outside_network
+from engine.observe.checks.traffic import batches, load
+from engine.observe.checks.traffic.clients import is_health_path, is_own_probe
+from engine.observe.checks.traffic.load import CLIENT, ROUTE, USER_AGENT, SiteLoad, Tally
+from engine.observe.checks.traffic.log_fields import Request
+from engine.observe.checks.traffic.monitor import LogMonitor
+from engine.observe.checks.traffic.routes import (
     RouteTable,
     has_long_number,
     is_asset,
     segments_of,
     shape_of,
 )
-from engine.checks.traffic.settings import TrafficConfig
-from engine.checks.traffic.statistics import LATENCY_BOUNDS_MS, TrafficHistory
-from engine.checks.traffic.visited_pages import _is_plain_page
-from engine.core.net.host_names import _parse_outside_network, outside_network
+from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.checks.traffic.statistics import LATENCY_BOUNDS_MS, TrafficHistory
+from engine.observe.checks.traffic.visited_pages import _is_plain_page
 
 NOW_MS = 1_767_268_800_000
 _WORDS = ("/", "/", "/", "/api/v", "v", "s", "oauth", "i", "n", "fa", "-", ".", "post", "/health")

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.collector import CheckContext, CollectorResult, ServiceTarget
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.read.processes import read_listeners
-from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
-from engine.checks.traffic.upstreams import Listener, Upstream, resolve_upstream
+from engine.observe.checks.collector import CheckContext, CollectorResult, ServiceTarget
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.read.processes import read_listeners
+from engine.observe.checks.traffic.settings import AccessLogConfig, TrafficConfig
+from engine.observe.checks.traffic.upstreams import Listener, Upstream, resolve_upstream
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
 

@@ -9,11 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.traffic.clients import ClientResolver, is_robot
-from engine.checks.traffic.formats import AccessLogParser, is_successful_request, stamp_seconds
-from engine.checks.traffic.log_fields import Request
-from engine.checks.traffic.routes import MAX_ROUTES, RouteTable, path_of
-from engine.checks.traffic.streams import AccessLogStream
+from engine.observe.checks.traffic.clients import ClientResolver, is_robot
+from engine.observe.checks.traffic.formats import (
+    AccessLogParser,
+    is_successful_request,
+    stamp_seconds,
+)
+from engine.observe.checks.traffic.log_fields import Request
+from engine.observe.checks.traffic.routes import MAX_ROUTES, RouteTable, path_of
+from engine.observe.checks.traffic.streams import AccessLogStream
 
 SAMPLES = sorted((Path(__file__).parent / "samples").iterdir())
 COMBINED = '203.0.113.9 - - [26/Dec/2026:15:06:40 +0000] "GET /a HTTP/1.1" 200 2 "-" "curl/8"'

@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.checks.traffic.clients import ClientResolver
-from engine.checks.traffic.formats import parse_common
-from engine.checks.traffic.routes import is_long_poll
+from engine.observe.checks.traffic.clients import ClientResolver
+from engine.observe.checks.traffic.formats import parse_common
+from engine.observe.checks.traffic.routes import is_long_poll
 
 
 @pytest.mark.parametrize(

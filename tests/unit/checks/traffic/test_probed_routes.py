@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from engine.checks.collector import CheckContext, CollectorResult, ServiceTarget
-from engine.checks.synthetic.flows import USER_AGENT
-from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.checks.traffic.settings import TrafficConfig
-from engine.checks.traffic.streams import AccessLogStream
-from engine.checks.traffic_readings import UNPROBED_ROUTES
+from engine.observe.checks.collector import CheckContext, CollectorResult, ServiceTarget
+from engine.observe.checks.synthetic.flows import USER_AGENT
+from engine.observe.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.checks.traffic.streams import AccessLogStream
+from engine.observe.checks.traffic_readings import UNPROBED_ROUTES
 from tests.unit.checks.traffic.test_attribution import MAP
 from tests.unit.checks.traffic.test_sites_and_times import NOW_S
 

@@ -1,7 +1,7 @@
 """The recent requests in the output that a platform keeps of a service."""
 
-from engine.checks.collector import ServiceTarget
-from engine.checks.traffic.read import recent
+from engine.observe.checks.collector import ServiceTarget
+from engine.observe.checks.traffic.read import recent
 
 LINE = b'10.0.0.1 - - [22/Dec/2026:03:20:01 +0000] "GET /cart HTTP/1.1" 502 10 "-" "curl/8"'
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from engine.checks.traffic_readings import UNPROBED_ROUTES
+from engine.observe.checks.traffic_readings import UNPROBED_ROUTES
 from tests.unit.checks.traffic.test_detection import BROKEN_PAGE, Fault, Site, Visit, change
 
 ROUTE = "GET /issues/:id"

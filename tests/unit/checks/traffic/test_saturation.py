@@ -9,23 +9,23 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, CollectorResult, ServiceTarget
-from engine.checks.fix_readings import ClientBlock
-from engine.checks.model import CheckFinding, FindingSeverity
-from engine.checks.tracking import ReportBuilder
-from engine.checks.traffic.blocking import (
+from engine.core.procfs.tcp import TcpState, TcpTableRow
+from engine.observe.checks.collector import CheckContext, CollectorResult, ServiceTarget
+from engine.observe.checks.fix_readings import ClientBlock
+from engine.observe.checks.model import CheckFinding, FindingSeverity
+from engine.observe.checks.tracking import ReportBuilder
+from engine.observe.checks.traffic.blocking import (
     ProxyNetwork,
     address_rule,
     agent_rule,
     block_objection,
     web_ports,
 )
-from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.checks.traffic.load import Surge, Tally
-from engine.checks.traffic.saturation import SATURATION, _advice
-from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
-from engine.checks.traffic.streams import AccessLogStream
-from engine.core.procfs.tcp import TcpState, TcpTableRow
+from engine.observe.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.observe.checks.traffic.load import Surge, Tally
+from engine.observe.checks.traffic.saturation import SATURATION, _advice
+from engine.observe.checks.traffic.settings import AccessLogConfig, TrafficConfig
+from engine.observe.checks.traffic.streams import AccessLogStream
 
 FLOODER, BOT = "203.0.113.77", "Mozilla/5.0 (compatible; GreedyBot/1.0; +https://bot.example)"
 BLOCK = ClientBlock(proxy="proxy", address=FLOODER, ports=(80, 443))

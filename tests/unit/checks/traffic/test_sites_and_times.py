@@ -5,17 +5,17 @@ from contextlib import closing
 
 import pytest
 
-from engine.checks.collector import CheckContext
-from engine.checks.model import FindingSeverity
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.declared_formats import declared_logs
-from engine.checks.traffic.findings import LogContext, log_findings
-from engine.checks.traffic.log_fields import Request
-from engine.checks.traffic.monitor import LogMonitor
-from engine.checks.traffic.read.discovery import MAX_LOGS_PER_SERVICE
-from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
-from engine.checks.traffic.upstreams import Upstream
-from engine.topology.proxy.model import AccessLog, ProxyConfig, VirtualHost
+from engine.observe.checks.collector import CheckContext
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.declared_formats import declared_logs
+from engine.observe.checks.traffic.findings import LogContext, log_findings
+from engine.observe.checks.traffic.log_fields import Request
+from engine.observe.checks.traffic.monitor import LogMonitor
+from engine.observe.checks.traffic.read.discovery import MAX_LOGS_PER_SERVICE
+from engine.observe.checks.traffic.settings import AccessLogConfig, TrafficConfig
+from engine.observe.checks.traffic.upstreams import Upstream
+from engine.observe.topology.proxy.model import AccessLog, ProxyConfig, VirtualHost
 from tests.unit.checks.traffic.test_files import line
 
 NOW_S = 1_800_000_000

@@ -10,11 +10,11 @@ from contextlib import contextmanager
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.evidence.model import Peer, ProcessState
-from engine.checks.traffic.read.sockets import SocketCollector
-from engine.checks.traffic.sockets import TcpSocket, awaited_peer
-from engine.checks.traffic_readings import ServiceSockets
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.evidence.model import Peer, ProcessState
+from engine.observe.checks.traffic.read.sockets import SocketCollector
+from engine.observe.checks.traffic.sockets import TcpSocket, awaited_peer
+from engine.observe.checks.traffic_readings import ServiceSockets
 
 PROGRAM = """
 import socket, sys, time
@@ -100,6 +100,6 @@ def test_a_data_store_that_reads_a_request_and_never_answers_owes_a_response() -
 
 
 def test_the_workers_of_a_service_that_calls_no_server_are_not_examined(monkeypatch) -> None:
-    monkeypatch.delattr("engine.checks.evidence.read.workers.WorkerReader.processes")
+    monkeypatch.delattr("engine.observe.checks.evidence.read.workers.WorkerReader.processes")
     with service(0, 0) as (pid, port), socket.create_connection(("127.0.0.1", port)):
         assert read_until(pid, lambda it: it.listens).waits_for is None

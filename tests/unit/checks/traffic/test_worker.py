@@ -8,18 +8,22 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.traffic.batches import MAX_BATCH_BYTES, MAX_BATCH_LINES, run_here
-from engine.checks.traffic.collectors import PARSE_ERROR_SHOWN_MS, TrafficCollector, TrafficInputs
-from engine.checks.traffic.declared_formats import declared_logs
-from engine.checks.traffic.formats import MAX_LINE_BYTES, AccessLogParser
-from engine.checks.traffic.read.files import AccessLogFiles, file_at, is_access_log
-from engine.checks.traffic.read.worker import LOG_PARSER
-from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
-from engine.checks.traffic.streams import AccessLogStream
-from engine.host import confined
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.traffic.batches import MAX_BATCH_BYTES, MAX_BATCH_LINES, run_here
+from engine.observe.checks.traffic.collectors import (
+    PARSE_ERROR_SHOWN_MS,
+    TrafficCollector,
+    TrafficInputs,
+)
+from engine.observe.checks.traffic.declared_formats import declared_logs
+from engine.observe.checks.traffic.formats import MAX_LINE_BYTES, AccessLogParser
+from engine.observe.checks.traffic.read.files import AccessLogFiles, file_at, is_access_log
+from engine.observe.checks.traffic.read.worker import LOG_PARSER
+from engine.observe.checks.traffic.settings import AccessLogConfig, TrafficConfig
+from engine.observe.checks.traffic.streams import AccessLogStream
+from engine.observe.host import confined
+from engine.observe.topology.proxy.model import AccessLog, ProxyConfig, VirtualHost
 from engine.server.checks.access_log_taps import JournalTap
-from engine.topology.proxy.model import AccessLog, ProxyConfig, VirtualHost
 from tests.unit.host.test_confined import PATIENT_S, needs_confinement
 
 pytestmark = needs_confinement

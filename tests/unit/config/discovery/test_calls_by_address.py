@@ -6,7 +6,7 @@ import pytest
 
 from engine.integrations.kubernetes.inventory import services
 from engine.integrations.kubernetes.settings import texts_in
-from engine.platforms.discovered import ExposedAddress, ExposureKind
+from engine.observe.platforms.discovered import ExposedAddress, ExposureKind
 from tests.unit.remediation.orchestrators.test_cluster_discovery import (
     CONTEXT,
     called,

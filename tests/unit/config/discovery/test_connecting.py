@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.cli import connect
+from engine.cli.connect import command as connect
 from engine.config.discovery import scan
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.open_ports import with_open_ports
@@ -25,7 +25,7 @@ from engine.config.discovery.settings_text import (
 from engine.config.discovery.sockets import read
 from engine.config.discovery.table import calls_lines, table_lines
 from engine.config.loader import read_settings
-from engine.platforms.discovered import (
+from engine.observe.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,
@@ -33,7 +33,7 @@ from engine.platforms.discovered import (
     kind_of,
     one_line,
 )
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.service_names import ServiceNames
 
 ORDERS = DiscoveredService(
     name="OrderService",

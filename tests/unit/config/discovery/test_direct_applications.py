@@ -10,7 +10,7 @@ from engine.config.discovery.http_endpoints import pages_of
 from engine.config.discovery.http_evidence import ServiceTexts, with_known_http
 from engine.config.discovery.listeners import with_listeners
 from engine.config.discovery.probe_target import with_front_page_check
-from engine.topology.proxy.model import Address, Location, RouteKind
+from engine.observe.topology.proxy.model import Address, Location, RouteKind
 from tests.tls_sites import responds, site
 from tests.unit.config.discovery.test_http_evidence import APP, proxy
 

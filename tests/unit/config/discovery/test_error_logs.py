@@ -15,10 +15,10 @@ from engine.core.io.service_files import read_end
 from engine.integrations.pm2.binding import Pm2
 from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.systemd.binding import Systemd
-from engine.platforms.discovered import DiscoveredLog, DiscoveredService
+from engine.observe.platforms.discovered import DiscoveredLog, DiscoveredService
+from engine.observe.telemetry.logs import Tail
+from engine.observe.telemetry.relayed_files import RelayedFile, file_relay
 from engine.server.telemetry.log_sources import LogSources
-from engine.telemetry.logs import Tail
-from engine.telemetry.relayed_files import RelayedFile, file_relay
 
 
 def test_every_error_log_is_chosen_once_and_no_access_log_or_data_file():

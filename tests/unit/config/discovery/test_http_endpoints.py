@@ -23,7 +23,7 @@ from engine.config.discovery.probe_target import (
     service_for_url,
 )
 from engine.config.discovery.table import probe_lines
-from engine.platforms.discovered import (
+from engine.observe.platforms.discovered import (
     ANY_MACHINE,
     CallEvidence,
     DiscoveredCall,
@@ -32,7 +32,7 @@ from engine.platforms.discovered import (
     ExposedAddress,
     ExposureKind,
 )
-from engine.platforms.health_checks import COMMON_HEALTH_PATHS
+from engine.observe.platforms.health_checks import COMMON_HEALTH_PATHS
 
 Pages = dict[str, str | int]
 Serve = Callable[..., Awaitable[DiscoveredService]]

@@ -9,12 +9,12 @@ from engine.config.discovery.health_and_metrics import with_health
 from engine.config.discovery.http_endpoints import pages_of
 from engine.config.discovery.http_evidence import ServiceTexts, may_request, with_known_http
 from engine.core.redacted_fields import redact_fields
-from engine.platforms.discovered import DiscoveredService
-from engine.telemetry.adapters.health_probe import probe
-from engine.topology.model import Route, Site
-from engine.topology.proxy.audience import Audience
-from engine.topology.proxy.model import Address, Binding, Location, RouteKind, VirtualHost
-from engine.topology.reachable import is_private_url
+from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.telemetry.adapters.health_probe import probe
+from engine.observe.topology.model import Route, Site
+from engine.observe.topology.proxy.audience import Audience
+from engine.observe.topology.proxy.model import Address, Binding, Location, RouteKind, VirtualHost
+from engine.observe.topology.reachable import is_private_url
 from tests.tls_sites import site
 
 APP = DiscoveredService(name="app", place="p", resource={}, ports=(7000,))

@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 import yaml
 
-from engine.cli import install_systemd
-from engine.cli.install_systemd import _unit_environment
-from engine.cli.installed_units import installed_units
-from engine.cli.instance_config import PendingSettings, pending_settings
-from engine.cli.own_container import host_view_of, own_container_id
-from engine.cli.unit_files import unit_text
-from engine.cli.unit_paths import engine_unit_path
+from engine.cli.common.installed_units import installed_units
+from engine.cli.common.instance_config import PendingSettings, pending_settings
+from engine.cli.common.unit_files import unit_text
+from engine.cli.common.unit_paths import engine_unit_path
+from engine.cli.install import systemd as install_systemd
+from engine.cli.install.own_container import host_view_of, own_container_id
+from engine.cli.install.systemd import _unit_environment
 from engine.config.discovery.container_files import (
     KubernetesInstall,
     claim_text,
@@ -25,14 +25,14 @@ from engine.config.discovery.permissions import permissions_text
 from engine.config.loader import prepare
 from engine.consensus.cluster.action_catalogue import catalogue_digest
 from engine.consensus.cluster.bootstrap import agent_roster
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.genesis import AgentMember, Genesis, write
 from engine.consensus.cluster.policy import read_rules
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, KeyFileError
 from engine.core.types import AuthorId
 from engine.integrations.kubernetes.binding import Kubernetes
-from engine.platforms.discovered import DiscoveredService
+from engine.observe.fleet.manifest import read_manifest
+from engine.observe.platforms.discovered import DiscoveredService
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.stream.hub import Hub
 from engine.stream.wire import CommandReply, SignedCommand

@@ -11,7 +11,7 @@ from engine.config.discovery.aliases import with_unique_aliases
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.log_selection import WrittenFile, choose_logs, looks_like_log
 from engine.config.discovery.processes import metrics_addresses, with_processes
-from engine.platforms.discovered import DiscoveredService, kind_of, service_kind
+from engine.observe.platforms.discovered import DiscoveredService, kind_of, service_kind
 
 Started = Callable[..., DiscoveredService]
 PARENT = (

@@ -4,11 +4,8 @@ import argparse
 
 import pytest
 
-from engine.checks.datastores.read.credentials import StoredAccount, save_account
-from engine.checks.datastores.settings import DatastoreConfig, StoreType
-from engine.checks.settings import ChecksConfig
-from engine.cli.connect import add_to_settings
-from engine.cli.prompts import TerminalPrompter
+from engine.cli.common.prompts import TerminalPrompter
+from engine.cli.connect.command import add_to_settings
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.scan import ScanResult, _with_unique_names
 from engine.config.discovery.spellings import (
@@ -19,7 +16,10 @@ from engine.config.discovery.spellings import (
 from engine.config.discovery.targets import service_target
 from engine.config.host_changes import additions
 from engine.config.loader import read_settings
-from engine.platforms.discovered import CallEvidence, DiscoveredCall, DiscoveredService
+from engine.observe.checks.datastores.read.credentials import StoredAccount, save_account
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.platforms.discovered import CallEvidence, DiscoveredCall, DiscoveredService
 from tests.unit.server.test_host_discovery import DB, WEB, Host
 
 

@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from engine.cli.connect import _configured_probe
+from engine.cli.connect.command import _configured_probe
 from engine.config.discovery import site_requests
 from engine.config.discovery.http_endpoints import choose_probe, pages_of
 from engine.config.discovery.processes import with_processes
@@ -18,7 +18,7 @@ from engine.config.discovery.proxy_settings import ProxyProcess, read_proxy_sett
 from engine.config.discovery.scan import ScanResult
 from engine.config.discovery.settings_text import new_settings_text
 from engine.integrations.docker import inventory
-from engine.platforms.discovered import (
+from engine.observe.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredEntryPoint,

@@ -14,7 +14,7 @@ from engine.integrations.docker import inventory as from_docker
 from engine.integrations.kubernetes import inventory as from_kubernetes
 from engine.integrations.supervisord import inventory as from_supervisord
 from engine.integrations.systemd import inventory as from_systemd
-from engine.platforms.discovered import CallEvidence, DiscoveredService
+from engine.observe.platforms.discovered import CallEvidence, DiscoveredService
 
 RECORDED = Path(__file__).parent / "recorded"
 PASSWORD = "hunter2-Tr0ub4dor"

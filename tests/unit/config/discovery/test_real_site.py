@@ -19,15 +19,15 @@ from engine.config.discovery.settings_files import certificates_in
 from engine.config.discovery.settings_text import new_settings_text
 from engine.config.discovery.sockets import Socket, outgoing
 from engine.config.loader import read_settings
-from engine.platforms.discovered import (
+from engine.observe.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredEntryPoint,
     DiscoveredService,
 )
-from engine.telemetry.adapters.health_probe import probe
-from engine.telemetry.adapters.health_tls import Trust
-from engine.telemetry.probe_failures import CERTIFICATE_EXPIRED
+from engine.observe.telemetry.adapters.health_probe import probe
+from engine.observe.telemetry.adapters.health_tls import Trust
+from engine.observe.telemetry.probe_failures import CERTIFICATE_EXPIRED
 from tests.tls_sites import NAME, Application, Authority, redirects_to_https, responds, site
 
 FILE = {"ETag": '"65f1c2aa-267"', "Last_Modified": "Wed, 13 Mar 2024 15:13:46 GMT"}

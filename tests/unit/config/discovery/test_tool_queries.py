@@ -16,8 +16,8 @@ from engine.integrations.docker.find import (
     docker_host,
 )
 from engine.integrations.kubernetes.find import discover_workloads, kubernetes_context
-from engine.platforms.discovery_options import KubeContext
-from engine.platforms.tool_query import ToolQueryError, query_tool
+from engine.observe.platforms.discovery_options import KubeContext
+from engine.observe.platforms.tool_query import ToolQueryError, query_tool
 from tests.unit.config.discovery.test_readers import CONFIG, PASSWORD, RECORDED, _workload
 
 INSPECTED = RECORDED / "docker_inspect.json"

@@ -25,7 +25,7 @@ from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId
-from engine.incidents.replay import read_bootstrap_files
+from engine.reports.incidents.replay import read_bootstrap_files
 from tests.cluster_harness import SHOP, signer_of
 
 OPERATOR = AuthorId("operator")

@@ -22,7 +22,6 @@ from engine.consensus.cluster.epoch_config import (
     describe_epoch_changes,
     effective_policy_of,
 )
-from engine.consensus.cluster.fleet_manifest import CallSpec, ServiceSpec, read_manifest
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.state_machine import operation_sizes
 from engine.core.codec import Malformed, decode, encode
@@ -39,6 +38,7 @@ from engine.core.types import (
     ServiceName,
     TruncatedBlastRadius,
 )
+from engine.observe.fleet.manifest import CallSpec, ServiceSpec, read_manifest
 from tests.cluster_harness import (
     AGENTS,
     MANIFEST,

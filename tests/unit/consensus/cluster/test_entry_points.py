@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.consensus.cluster.entry_points import entry_services
-from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.types import ServiceName
-from engine.telemetry.adapters.synthetic_probe import entry_service
+from engine.observe.fleet.entry_points import entry_services
+from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.telemetry.adapters.synthetic_probe import entry_service
 
 
 def _fleet(*calls: tuple[str, str]) -> Manifest:

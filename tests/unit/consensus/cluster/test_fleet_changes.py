@@ -3,7 +3,8 @@
 from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_changes import merge_remote_services, remove_node_services
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.codec import encode
+from engine.observe.fleet.manifest import (
     CallSpec,
     Manifest,
     Objective,
@@ -11,7 +12,6 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     validate_fleet,
 )
-from engine.core.codec import encode
 
 HERE = ServiceSpec("front", "http", "1")
 AWAY = ServiceSpec("stock", "http", "1", place="db1")

@@ -13,9 +13,9 @@ from engine.consensus.cluster.fleet_edits import (
     decode_edits,
     edits_between,
 )
-from engine.consensus.cluster.fleet_manifest import CallSpec, Objective, Permit, ServiceSpec
 from engine.core.codec import Malformed, encode
 from engine.core.types import FleetEdited, Policy
+from engine.observe.fleet.manifest import CallSpec, Objective, Permit, ServiceSpec
 from tests.cluster_harness import MANIFEST, OPERATOR, PAYMENTS, ClusterHarness
 
 replace = msgspec.structs.replace

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.fleet.manifest import read_manifest
+from engine.observe.telemetry.service_names import ServiceNames
 
 FLEET = """
 name = "shop"

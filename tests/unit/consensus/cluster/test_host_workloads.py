@@ -7,7 +7,6 @@ from engine.consensus.cluster.action_catalogue import plan
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.epoch_changes import EpochChanges
 from engine.consensus.cluster.epoch_history import RECENT_EPOCHS, find_epoch
-from engine.consensus.cluster.fleet_manifest import HOST_NAMESPACE, WatchedNamespace
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import Rules, automation_for
 from engine.consensus.state_machine import IncidentStatus
@@ -21,6 +20,7 @@ from engine.core.types import (
     UndoRequested,
     WorkloadsChanged,
 )
+from engine.observe.fleet.manifest import HOST_NAMESPACE, WatchedNamespace
 from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.authorization import ActionRequest
 from tests.cluster_harness import (

@@ -2,8 +2,8 @@
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
-from engine.consensus.cluster.instances import entry_named, label_of, service_name, siblings_of
+from engine.observe.fleet.instances import entry_named, label_of, service_name, siblings_of
+from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
 
 
 def entry(name, node, bound="a" * 32, kind="http"):

@@ -8,7 +8,6 @@ from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.effective_policy import Amendments
 from engine.consensus.cluster.epoch_changes import MAX_CHANGES, MAX_JOINS, EpochChanges
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_manifest import CallSpec, ServiceSpec
 from engine.consensus.cluster.join_tokens import NAME_IN_USE, SERVICE_NAME_IN_USE, NodeServices
 from engine.consensus.epochs import SavedEpochState
 from engine.core.codec import decode, encode
@@ -25,6 +24,7 @@ from engine.core.types import (
     OperatorRole,
     Policy,
 )
+from engine.observe.fleet.manifest import CallSpec, ServiceSpec
 from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, VERIFIER, ClusterHarness
 
 ANA, BEN, TOKEN = AuthorId("ana"), AuthorId("ben"), AuthorId("ansible")

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.epoch_changes import MAX_CHANGES, EpochChanges
-from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec, WatchedNamespace
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import Rules, automation_for
 from engine.consensus.cluster.watched_workloads import MAX_REPORTS
@@ -22,6 +21,7 @@ from engine.core.types import (
     ServiceName,
     WorkloadsChanged,
 )
+from engine.observe.fleet.manifest import Manifest, ServiceSpec, WatchedNamespace
 from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, VERIFIER, ClusterHarness, restart
 
 BOUND, WATCH = "b" * 32, "a" * 16

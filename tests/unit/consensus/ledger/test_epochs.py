@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.cli.verify import VerificationFailed, verify
+from engine.cli.admin.verify import VerificationFailed, verify
 from engine.consensus.cluster.certificate import sign_body
 from engine.consensus.cluster.epoch_config import EpochConfig, PolicyEpochStart
 from engine.consensus.cluster.policy import DRILL_RULES, Automation
@@ -23,7 +23,7 @@ from engine.consensus.messages import Commit, ReplicaStatusMessage
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import Malformed, decode, encode
 from engine.core.types import Certificate, LedgerEntry, Policy, Signed, Submission
-from engine.incidents.replay import read_recording
+from engine.reports.incidents.replay import read_recording
 from tests.cluster_harness import (
     AGENTS,
     COMMUNICATION,

@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.self_monitoring import (
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.self_monitoring import (
     BROKEN_STARTUP_GRACE_MS,
     NO_UPGRADE,
     FailingService,

@@ -15,9 +15,13 @@ from controlroom.shared.recording_player import RecordingSource
 from engine.core.codec import Malformed
 from engine.core.paths import STATE_HISTORY_FILE_NAME, TRACE_FILE_NAME
 from engine.core.types import TraceEvent
-from engine.incidents.message_trace import MessageTrace
-from engine.incidents.replay import read_recording
-from engine.incidents.state_history import MAX_RECENT_RECORDS, StateHistory, read_state_history
+from engine.reports.incidents.message_trace import MessageTrace
+from engine.reports.incidents.replay import read_recording
+from engine.reports.incidents.state_history import (
+    MAX_RECENT_RECORDS,
+    StateHistory,
+    read_state_history,
+)
 from engine.stream.state import Health, ScreenState
 from tests import incident_states
 from tests.cluster_harness import DETECTION, DIAGNOSIS, PREDICTION, ClusterHarness, restart

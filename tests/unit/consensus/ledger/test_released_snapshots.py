@@ -26,9 +26,9 @@ from engine.consensus.state_machine.contradiction import AssessmentHistory
 from engine.consensus.state_machine.machine_state import MachineState
 from engine.consensus.state_machine.state import FollowUp, Mute
 from engine.core.types import MuteOrigin, MuteSuggested
-from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
-from engine.incidents.views import timelines
 from engine.migrations.tables import current_class_name, stored_class_name
+from engine.reports.incidents.postmortem.ledger_reader import LedgerFileReplayer
+from engine.reports.incidents.views import timelines
 from tests.fleet.stored import unpacked
 
 FORMATS = Path(__file__).parents[3] / "formats"

@@ -12,7 +12,7 @@ from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, start_ledger
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_ledger
 from engine.core.codec import NO_DIGEST
 from engine.core.types import AgentId, LedgerEntry, Operation, StateDigestReported
-from engine.incidents.views.timelines import IncidentTimelines
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from tests.cluster_harness import AGENTS, ClusterHarness, restart
 from tests.unit.consensus.ledger.ledger_writer import Notary
 

@@ -245,8 +245,8 @@ def test_a_ledger_that_is_being_written_is_verified_once_it_is_sealed(
 ) -> None:
     path = notary.export(notary.entries, notary.seal(notary.entries[:-2]))
     Path(f"{path}-wal").touch()
-    monkeypatch.setattr("engine.cli.verify.SEAL_WAIT_S", 600.0)
-    monkeypatch.setattr("engine.cli.verify.time.sleep", lambda _: notary.export())
+    monkeypatch.setattr("engine.cli.admin.verify.SEAL_WAIT_S", 600.0)
+    monkeypatch.setattr("engine.cli.admin.verify.time.sleep", lambda _: notary.export())
 
     result = ask(path)
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.agents.vote.statement_log import StatementFile
+from engine.agents.planning.vote.statement_log import StatementFile
 from engine.consensus.effects import MinViewRecord
 from engine.consensus.ledger.gaps import Gap, find_gap
 from engine.consensus.ledger.integrity import ledger_damage
@@ -25,10 +25,10 @@ from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.process.disk_space import RetriedWrites
 from engine.core.types import AutomationFrozen, CommandId, OutcomeKind
-from engine.notify.delivery import DeliveredState, DeliveryAction
-from engine.notify.engine_status import NotificationStage
-from engine.notify.journal import DeliveryIntent
-from engine.notify.journal import DeliveryJournal as NotifierJournal
+from engine.outputs.notify.delivery import DeliveredState, DeliveryAction
+from engine.outputs.notify.engine_status import NotificationStage
+from engine.outputs.notify.journal import DeliveryIntent
+from engine.outputs.notify.journal import DeliveryJournal as NotifierJournal
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.remediation.actuator.journal import ActionJournal as ActuatorJournal
 from tests.cluster_harness import AGENTS, ClusterHarness, restart
@@ -237,7 +237,7 @@ def test_the_statement_log_keeps_every_statement_that_it_confirmed(
     tmp_path: Path, disk: FaultyDisk, monkeypatch: pytest.MonkeyPatch, fault: Fault
 ) -> None:
     """The file is compacted at the fifth statement. The sixth is written after the disk is repaired."""
-    monkeypatch.setattr("engine.agents.vote.statement_log.MAX_KEPT", 2)
+    monkeypatch.setattr("engine.agents.planning.vote.statement_log.MAX_KEPT", 2)
     statements = {name: AutomationFrozen(CommandId(name)) for name in "abcdef"}
     for after in disk.each_write():
         path = new_file(tmp_path, after, "spoken")

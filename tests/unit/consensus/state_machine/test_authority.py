@@ -6,11 +6,8 @@ from dataclasses import dataclass
 import msgspec
 import pytest
 
-from engine.changes.model import change_id
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.certificate import plan_digest
-from engine.consensus.cluster.finding_refs import finding_digest
-from engine.consensus.cluster.fleet_manifest import Permit
 from engine.consensus.cluster.genesis import ACTUATOR, PROBE
 from engine.consensus.cluster.join_tokens import NodeServices
 from engine.consensus.cluster.policy import Rules
@@ -123,6 +120,9 @@ from engine.core.types import (
     UndoStepExecuted,
     WorkloadsChanged,
 )
+from engine.observe.changes.model import change_id
+from engine.observe.fleet.finding_refs import finding_digest
+from engine.observe.fleet.manifest import Permit
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,

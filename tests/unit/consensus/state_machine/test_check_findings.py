@@ -4,14 +4,7 @@ import pytest
 from msgspec import msgpack
 from msgspec.structs import replace
 
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, require_supported_format
-from engine.consensus.cluster.finding_refs import (
-    check_finding_digest,
-    finding_digest,
-    is_valid_finding,
-    ledger_finding,
-)
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
@@ -41,6 +34,13 @@ from engine.core.types import (
     SourceKind,
     SymptomSource,
     SymptomSourcesCited,
+)
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.observe.fleet.finding_refs import (
+    check_finding_digest,
+    finding_digest,
+    is_valid_finding,
+    ledger_finding,
 )
 from tests.cluster_harness import (
     AGENTS,

@@ -5,7 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.cli.verify import VerificationFailed, verify
+from engine.cli.admin.verify import VerificationFailed, verify
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.committee import Committee
 from engine.consensus.evidence import ByzantineEvidence, submission_conflict

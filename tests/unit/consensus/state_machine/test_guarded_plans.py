@@ -6,7 +6,7 @@ from typing import get_args
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.timeouts import adjust_deadlines
+from engine.agents.planning.timeouts import adjust_deadlines
 from engine.consensus.cluster.action_catalogue import plan_rejection_reason
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.certificate import plan_digest
@@ -32,7 +32,7 @@ from engine.core.types import (
     ServiceChangeObserved,
     StepStarted,
 )
-from engine.summary.actions import judge_attempt
+from engine.outputs.summary.actions import judge_attempt
 from tests.cluster_harness import (
     AGENTS,
     CATALOG,

@@ -2,7 +2,6 @@
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import encode
 from engine.core.types import (
@@ -28,6 +27,7 @@ from engine.core.types import (
     ServiceName,
     StepTimedOut,
 )
+from engine.observe.fleet.manifest import ServiceSpec
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,

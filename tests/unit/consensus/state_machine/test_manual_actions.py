@@ -20,13 +20,13 @@ from engine.core.types import (
     UndoRequested,
     UndoStepExecuted,
 )
-from engine.incidents.views.briefs import BriefContext, incident_brief
-from engine.incidents.views.incident import incident_row
-from engine.incidents.views.plan_details import plan_details
-from engine.incidents.views.timelines import IncidentTimelines
+from engine.outputs.summary.builder import build_summary
+from engine.outputs.summary.requested_plans import manual_action_result
+from engine.reports.incidents.views.briefs import BriefContext, incident_brief
+from engine.reports.incidents.views.incident import incident_row
+from engine.reports.incidents.views.plan_details import plan_details
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from engine.stream.state import IncidentRow
-from engine.summary.builder import build_summary
-from engine.summary.requested_plans import manual_action_result
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,

@@ -4,7 +4,6 @@ import pytest
 from msgspec import msgpack
 from msgspec.structs import replace
 
-from engine.changes.model import change_id
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.state_machine import AgreedChange, IncidentStatus
@@ -37,6 +36,7 @@ from engine.core.types import (
     ServiceName,
     UndoStepExecuted,
 )
+from engine.observe.changes.model import change_id
 from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,

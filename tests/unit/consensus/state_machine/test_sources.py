@@ -3,7 +3,6 @@
 import msgspec
 
 from engine.consensus.cluster.catalogues import RELEASED
-from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import (
     IncidentOpened,
@@ -18,6 +17,7 @@ from engine.core.types import (
     SymptomSourcesCited,
     SymptomSourcesCleared,
 )
+from engine.observe.fleet.manifest import ServiceSpec
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,

@@ -69,7 +69,7 @@ async def test_the_notifier_starts_without_a_log_and_outlives_only_a_failure(
 
 HANGING_COMPONENT = """
 import asyncio, time
-from engine.cli.component import run_component
+from engine.cli.common.component import run_component
 from engine.core.process import stall_watchdog
 stall_watchdog.STALL_TIMEOUT_S = 1
 async def hang():

@@ -17,7 +17,7 @@ raise_priority()
 print(os.getpriority(os.PRIO_PROCESS, 0), flush=True)
 """
 START_COMMAND = """
-from engine.platforms.user_commands import _start
+from engine.observe.platforms.user_commands import _start
 _start(["/usr/bin/nice"], 1).wait()
 _start(["/bin/cat", "/proc/self/oom_score_adj"], 1).wait()
 """

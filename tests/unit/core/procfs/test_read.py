@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.procfs.tcp import TcpState
-from engine.host import procfs as read
+from engine.observe.host import procfs as read
 from tests.unit.core.procfs.test_stat import HOST_STAT, stat_file
 from tests.unit.core.procfs.test_tcp import HEADER, table_row
 

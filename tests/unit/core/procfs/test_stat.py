@@ -10,7 +10,7 @@ from engine.core.procfs.stat import (
     parse_process_stat,
     parse_process_state,
 )
-from engine.host.procfs import MAX_HOST_STAT_BYTES
+from engine.observe.host.procfs import MAX_HOST_STAT_BYTES
 from tests.parser_limits import assert_held_at_its_limit
 
 HOST_STAT = (

@@ -6,9 +6,9 @@ from itertools import repeat
 
 import pytest
 
-from engine.checks.host.tables import busiest_destination
 from engine.core.procfs.tcp import TcpState, parse_tcp_rows, parse_tcp_sockets
-from engine.host.procfs import MAX_TCP_ROW_LENGTH, MAX_TCP_ROWS
+from engine.observe.checks.host.tables import busiest_destination
+from engine.observe.host.procfs import MAX_TCP_ROW_LENGTH, MAX_TCP_ROWS
 from tests.parser_limits import assert_held_at_its_limit
 
 HEADER = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"

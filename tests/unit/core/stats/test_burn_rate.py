@@ -5,9 +5,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.analysis.burn_rate import MAX_WINDOW_MIN, RULES, BurnRate
-from engine.consensus.cluster.fleet_manifest import Objective
-from engine.incidents.views.probe import ProbeHistory
+from engine.agents.analysis.burn_rate import MAX_WINDOW_MIN, RULES, BurnRate
+from engine.observe.fleet.manifest import Objective
+from engine.reports.incidents.views.probe import ProbeHistory
 
 START_S = 1_700_000_040.0
 """A timestamp at the start of a minute."""

@@ -29,9 +29,9 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.state_history import StateHistory
+from engine.outputs.summary.model import CommitRange, OffLedgerDetails
+from engine.reports.incidents.state_history import StateHistory
 from engine.stream.state import LinkRow, ScreenState
-from engine.summary.model import CommitRange, OffLedgerDetails
 from tests.cluster_harness import (
     AGENTS,
     DETECTION,

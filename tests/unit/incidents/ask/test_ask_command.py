@@ -9,24 +9,24 @@ import pytest
 from msgspec.structs import replace
 
 import main
-from engine.assistant.ask.flow import generate_answers
-from engine.assistant.ask.outliers import find_outliers
-from engine.assistant.ask.question import (
-    ParsedQuestion,
-    QuestionIntent,
-    matching_incidents,
-    parse_question,
-    precedents,
-)
-from engine.assistant.ask.releases import releases_in
 from engine.core.types import (
     ChangeInitiator,
     IncidentAcknowledged,
     ServiceChangeKind,
     ServiceChangeObserved,
 )
-from engine.incidents.state_history import StateHistory
-from engine.incidents.views.report import ProcessChange
+from engine.reports.assistant.ask.flow import generate_answers
+from engine.reports.assistant.ask.outliers import find_outliers
+from engine.reports.assistant.ask.question import (
+    ParsedQuestion,
+    QuestionIntent,
+    matching_incidents,
+    parse_question,
+    precedents,
+)
+from engine.reports.assistant.ask.releases import releases_in
+from engine.reports.incidents.state_history import StateHistory
+from engine.reports.incidents.views.report import ProcessChange
 from engine.stream.past_incidents import PastIncident
 from tests.cluster_harness import AGENTS, CHECKOUT, MANIFEST, OPERATOR, ClusterHarness
 from tests.incident_states import calm, failing, healed
@@ -304,7 +304,7 @@ def test_the_service_in_the_question_is_described_first(
     run: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     see(run, *[calm()] * 30)
-    monkeypatch.setattr("engine.assistant.ask.builtin_answer.FRESH_MS", 1 << 60)
+    monkeypatch.setattr("engine.reports.assistant.ask.builtin_answer.FRESH_MS", 1 << 60)
 
     assert ask(run, "is redis well?") == 0
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.assistant.ask.builtin_answer import build_answer
-from engine.assistant.ask.lookup import EvidenceLookup
 from engine.core.types import FaultKind
+from engine.reports.assistant.ask.builtin_answer import build_answer
+from engine.reports.assistant.ask.lookup import EvidenceLookup
 from tests.cluster_harness import ClusterHarness
 from tests.unit.incidents.ask.shop_week import NOW, Week, write_week
 from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, fixed_crash, write_ledger

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.assistant.ask.answer import format_answer
-from engine.assistant.ask.builtin_answer import AnswerFacts, build_answer
-from engine.assistant.ask.lookup import EvidenceLookup
-from engine.assistant.ask.question import parse_question
 from engine.core.types import AutomationUnfrozen, PlanOutdated
+from engine.reports.assistant.ask.answer import format_answer
+from engine.reports.assistant.ask.builtin_answer import AnswerFacts, build_answer
+from engine.reports.assistant.ask.lookup import EvidenceLookup
+from engine.reports.assistant.ask.question import parse_question
 from tests.cluster_harness import AGENTS, CHECKOUT, MANIFEST, OPERATOR, restart
 from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, write_ledger
 from tests.unit.incidents.postmortem.test_under_a_freeze import held

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from engine.assistant.ask import flow
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.llm.budget import LlmCall, LlmCallOutcome, LlmCostStore, cost_store_path
 from engine.llm.request import CitedSentence, LlmAnswer
 from engine.llm.settings import LlmBudget
+from engine.reports.assistant.ask import flow
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from engine.assistant.ask.outliers import describe_services, find_outliers
+from engine.reports.assistant.ask.outliers import describe_services, find_outliers
 from engine.stream.state import Health
 from tests.incident_states import calm
 

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.assistant.ask.builtin_answer import AnswerFacts
 from engine.llm.prompt import build_prompt
 from engine.llm.router import warnings_for
 from engine.llm.validation import parse_and_validate
+from engine.reports.assistant.ask.builtin_answer import AnswerFacts
 from lab.bench import poison
 from lab.bench.poison import InjectionDrillResult
 from lab.bench.poison_texts import generate_injections

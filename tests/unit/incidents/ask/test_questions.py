@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.assistant.ask.builtin_answer import build_answer
-from engine.assistant.ask.first_line import NOT_RECORDED
-from engine.assistant.ask.lookup import EvidenceLookup
+from engine.reports.assistant.ask.builtin_answer import build_answer
+from engine.reports.assistant.ask.first_line import NOT_RECORDED
+from engine.reports.assistant.ask.lookup import EvidenceLookup
 from tests.unit.incidents.ask.shop_week import NOW, write_week
 
 HERE = Path(__file__).parent

@@ -9,10 +9,6 @@ import pytest
 from msgspec.structs import replace
 
 import main
-from engine.assistant.ask.briefing import build_llm_request
-from engine.assistant.ask.builtin_answer import AnswerFacts
-from engine.assistant.ask.external_context import add_external_context
-from engine.assistant.ask.lookup import EvidenceLookup
 from engine.core.paths import DataPaths
 from engine.llm.prompt import build_prompt
 from engine.llm.request import ExternalQuote, LlmFailure, LlmRequest, LlmTask
@@ -24,6 +20,10 @@ from engine.llm.search_request import (
     SemanticSearchResponse,
 )
 from engine.llm.validation import parse_and_validate
+from engine.reports.assistant.ask.briefing import build_llm_request
+from engine.reports.assistant.ask.builtin_answer import AnswerFacts
+from engine.reports.assistant.ask.external_context import add_external_context
+from engine.reports.assistant.ask.lookup import EvidenceLookup
 from tests.cluster_harness import MANIFEST
 from tests.model_server import answer
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, passing, write_ledger

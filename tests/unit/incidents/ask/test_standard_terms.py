@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 import pytest
 
 from chaos.drill.environment import manifest_path
-from engine.assistant.ask.question import QuestionIntent, parse_question
-from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.observe.fleet.manifest import read_manifest
+from engine.reports.assistant.ask.question import QuestionIntent, parse_question
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from engine.assistant.ask.question import parse_question
-from engine.assistant.ask.time_ranges import parse_time_range
+from engine.reports.assistant.ask.question import parse_question
+from engine.reports.assistant.ask.time_ranges import parse_time_range
 from tests.cluster_harness import MANIFEST
 
 NOW = datetime(2026, 12, 22, 16, 4, tzinfo=UTC)

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from engine.assistant.ask.answer import CitedAnswer, format_answer
-from engine.assistant.ask.builtin_answer import build_answer
-from engine.assistant.ask.lookup import EvidenceLookup
-from engine.assistant.ask.understanding import NOT_UNDERSTOOD
-from engine.assistant.investigations.cases import BUNDLED_CASES, unpack_recording
 from engine.core.types import FaultKind
+from engine.reports.assistant.ask.answer import CitedAnswer, format_answer
+from engine.reports.assistant.ask.builtin_answer import build_answer
+from engine.reports.assistant.ask.lookup import EvidenceLookup
+from engine.reports.assistant.ask.understanding import NOT_UNDERSTOOD
+from engine.reports.assistant.investigations.cases import BUNDLED_CASES, unpack_recording
 from tests.unit.incidents.ask.shop_week import NOW, Week, write_week
 
 Ask = Callable[[str], CitedAnswer]

@@ -7,16 +7,16 @@ from datetime import UTC, datetime
 import pytest
 from msgspec.structs import replace
 
-from engine.assistant.ask.builtin_answer import build_answer
-from engine.assistant.ask.lookup import EvidenceLookup
-from engine.assistant.ask.question import matching_incidents, parse_question
-from engine.assistant.ask.user_availability import (
+from engine.core.types import ServiceName
+from engine.observe.fleet.manifest import CallSpec
+from engine.reports.assistant.ask.builtin_answer import build_answer
+from engine.reports.assistant.ask.lookup import EvidenceLookup
+from engine.reports.assistant.ask.question import matching_incidents, parse_question
+from engine.reports.assistant.ask.user_availability import (
     UserAvailability,
     availability_from_states,
     user_impacting_incidents,
 )
-from engine.consensus.cluster.fleet_manifest import CallSpec
-from engine.core.types import ServiceName
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import LinkRow, ScreenState
 from tests.cluster_harness import MANIFEST

@@ -2,11 +2,11 @@
 
 import numpy as np
 
-from engine.backtest.fleet_history import FleetHistory
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.telemetry.context import ChangeEvent
-from engine.telemetry.promql import model
-from engine.telemetry.promql.model import PastFinding
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.observe.telemetry.context import ChangeEvent
+from engine.observe.telemetry.promql import model
+from engine.observe.telemetry.promql.model import PastFinding
+from engine.reports.backtest.fleet_history import FleetHistory
 
 MONDAY_S, STEP_S, DAY = 1_795_996_800, 60, 1_440
 CALLS = {

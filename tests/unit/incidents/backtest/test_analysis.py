@@ -1,12 +1,12 @@
 import numpy as np
 
-from engine.backtest.analysis import (
+from engine.reports.backtest.analysis import (
     BacktestFleet,
     BacktestIncident,
     detect_incidents,
     merge_recurrences,
 )
-from engine.backtest.responses import SampleGrid
+from engine.reports.backtest.responses import SampleGrid
 
 STEP_S = 60
 BEGAN_S = 1_700_000_000.0

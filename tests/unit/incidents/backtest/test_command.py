@@ -51,8 +51,10 @@ def alerts(service, at_s):
 @pytest.fixture
 def shop(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr("engine.backtest.prometheus_client.MIN_PAUSE_S", 0.0)
-    monkeypatch.setattr("engine.cli.parallel.parallel_map", lambda work, pieces: map(work, pieces))
+    monkeypatch.setattr("engine.reports.backtest.prometheus_client.MIN_PAUSE_S", 0.0)
+    monkeypatch.setattr(
+        "engine.cli.common.parallel.parallel_map", lambda work, pieces: map(work, pieces)
+    )
     monkeypatch.chdir(tmp_path)
     counted = {"http_requests_total": requests, "failed:http_requests_total": errors}
     double = Double(SERVICES, {**counted, "up": lambda *_: 1.0, "ALERTS": alerts})
@@ -63,7 +65,7 @@ def shop(tmp_path, monkeypatch):
 @pytest.fixture
 def unjudged(shop, monkeypatch):
     """Return the shop with analysis disabled, so that querying and writing are quick."""
-    monkeypatch.setattr("engine.cli.backtest._analyze_all", lambda *_: [])
+    monkeypatch.setattr("engine.cli.backtest.command._analyze_all", lambda *_: [])
     return shop
 
 
@@ -92,7 +94,7 @@ def test_what_broke_is_noticed_suspected_and_compared_with_alerts(shop, tmp_path
 
 def test_an_interrupted_backtest_resumes(shop, monkeypatch, capsys):
     with monkeypatch.context() as while_it_judges:
-        while_it_judges.setattr("engine.cli.backtest._analyze_all", interrupted)
+        while_it_judges.setattr("engine.cli.backtest.command._analyze_all", interrupted)
         assert ask(shop) == main.INTERRUPTED
     assert "run the same command to resume" in capsys.readouterr().err
     before = stretches(shop)
@@ -102,12 +104,12 @@ def test_an_interrupted_backtest_resumes(shop, monkeypatch, capsys):
 
 
 def test_cached_data_does_not_count_in_the_remaining_time(unjudged, monkeypatch, capsys):
-    monkeypatch.setattr("engine.cli.backtest.time.time", lambda: float(NOW_S))
+    monkeypatch.setattr("engine.cli.backtest.command.time.time", lambda: float(NOW_S))
     assert ask(unjudged) == 0
     capsys.readouterr()
     ticks = itertools.count()
     clock = SimpleNamespace(monotonic=lambda: float(next(ticks)))
-    monkeypatch.setattr("engine.backtest.prometheus_client.time", clock)
+    monkeypatch.setattr("engine.reports.backtest.prometheus_client.time", clock)
     assert ask(unjudged) == 0
     told = [it for it in capsys.readouterr().err.splitlines() if "queries" in it]
     assert told
@@ -282,7 +284,7 @@ def test_a_login_page_instead_of_the_server_is_reported(shop, capsys, answer):
 
 
 def test_a_server_that_is_starting_is_waited_for(unjudged, tmp_path, monkeypatch):
-    monkeypatch.setattr("engine.backtest.prometheus_client.WAITS_S", (0.0,))
+    monkeypatch.setattr("engine.reports.backtest.prometheus_client.WAITS_S", (0.0,))
     answer, calls = unjudged.answer, iter(range(1_000_000))
     unjudged.answer = lambda *asked: (503, {}) if next(calls) % 2 == 0 else answer(*asked)
     assert ask(unjudged, "--out", "a.json") == 0
@@ -290,7 +292,7 @@ def test_a_server_that_is_starting_is_waited_for(unjudged, tmp_path, monkeypatch
 
 
 def test_failed_queries_are_retried_next_time(unjudged, tmp_path, monkeypatch):
-    monkeypatch.setattr("engine.cli.backtest.time.time", lambda: float(NOW_S))
+    monkeypatch.setattr("engine.cli.backtest.command.time.time", lambda: float(NOW_S))
     unjudged.most_samples = 30 * len(SERVICES)
     ask(unjudged, "--out", "a.json")
     unjudged.most_samples = 50_000_000

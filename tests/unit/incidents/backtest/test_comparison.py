@@ -1,14 +1,14 @@
-from engine.backtest.analysis import BacktestIncident
-from engine.backtest.comparison import match_with_alerts, unmatched_alerts
-from engine.backtest.past_alerts import (
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.reports.backtest.analysis import BacktestIncident
+from engine.reports.backtest.comparison import match_with_alerts, unmatched_alerts
+from engine.reports.backtest.past_alerts import (
     PastAlert,
     alerts_of,
     left_out_alerts,
     parse_firings,
 )
-from engine.backtest.query_plan import ALERTS, BacktestQuery
-from engine.backtest.responses import PrometheusSeries
-from engine.telemetry.service_names import ServiceNames
+from engine.reports.backtest.query_plan import ALERTS, BacktestQuery
+from engine.reports.backtest.responses import PrometheusSeries
 from tests.unit.telemetry.promql.test_reading import reading_of
 
 NAMES = ServiceNames(("orders", "payments"))
@@ -28,7 +28,7 @@ def test_an_alert_that_flaps_or_has_replicas_is_reported_once():
 
 
 def test_of_too_many_alerts_the_newest_stay(monkeypatch):
-    monkeypatch.setattr("engine.backtest.past_alerts.MAX_ALERTS", 2)
+    monkeypatch.setattr("engine.reports.backtest.past_alerts.MAX_ALERTS", 2)
     told, older = alerts_of(parse_firings([alert([0, 9_000, 18_000])], NAMES, "service"), 60)
     assert ([it.from_s for it in told], older) == ([9_000, 18_000], 1)
 

@@ -5,9 +5,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from engine.backtest.tables import changes_in, pages_in
 from engine.core.codec import Malformed
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.reports.backtest.tables import changes_in, pages_in
 
 NAMES = ServiceNames(["billing"])
 NOON_S = datetime(2026, 7, 1, 12, tzinfo=UTC).timestamp()

@@ -3,14 +3,20 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from engine.backtest.analysis import BacktestIncident
-from engine.backtest.fleet_history import NODE_LOST, merge_starts
-from engine.backtest.incidents import find_incidents
-from engine.backtest.proposals import propose_fix
-from engine.backtest.query_plan import TRANSACTION_AGE
-from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
-from engine.telemetry.context import ChangeEvent
-from engine.telemetry.promql.model import CLIENT_LATENCY, LATENCY, MEMORY, REQUESTS, PastFinding
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.observe.telemetry.context import ChangeEvent
+from engine.observe.telemetry.promql.model import (
+    CLIENT_LATENCY,
+    LATENCY,
+    MEMORY,
+    REQUESTS,
+    PastFinding,
+)
+from engine.reports.backtest.analysis import BacktestIncident
+from engine.reports.backtest.fleet_history import NODE_LOST, merge_starts
+from engine.reports.backtest.incidents import find_incidents
+from engine.reports.backtest.proposals import propose_fix
+from engine.reports.backtest.query_plan import TRANSACTION_AGE
 from tests.unit.incidents.backtest.simulated_shop import DAY, Shop, at_s
 
 START = 3 * DAY + 840

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.backtest.local_history import read_container_events, read_journal, read_log
-from engine.backtest.log_counts import LogLineCounter, is_rotated_file, parse_line_time_s
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.reports.backtest.local_history import read_container_events, read_journal, read_log
+from engine.reports.backtest.log_counts import LogLineCounter, is_rotated_file, parse_line_time_s
 
 NOW_S = 1_796_119_200
 """2026-12-01 10:00 UTC."""

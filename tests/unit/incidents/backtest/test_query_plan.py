@@ -1,6 +1,6 @@
 import pytest
 
-from engine.backtest.query_plan import (
+from engine.reports.backtest.query_plan import (
     MAX_POINTS_PER_SERIES,
     TimeChunk,
     choose_step,

@@ -5,20 +5,20 @@ from datetime import UTC
 import pytest
 from msgspec.structs import replace
 
-from engine.backtest.analysis import BacktestIncident, BacktestSuspect
-from engine.backtest.charts import Chart, ChartLine, incident_charts, overview_charts
-from engine.backtest.comparison import match_with_alerts, unmatched_alerts
-from engine.backtest.fleet_history import release_event
-from engine.backtest.incidents import find_incidents
-from engine.backtest.past_alerts import PastAlert
-from engine.backtest.report import (
+from engine.observe.telemetry.context import ChangeEvent
+from engine.reports.backtest.analysis import BacktestIncident, BacktestSuspect
+from engine.reports.backtest.charts import Chart, ChartLine, incident_charts, overview_charts
+from engine.reports.backtest.comparison import match_with_alerts, unmatched_alerts
+from engine.reports.backtest.fleet_history import release_event
+from engine.reports.backtest.incidents import find_incidents
+from engine.reports.backtest.past_alerts import PastAlert
+from engine.reports.backtest.report import (
     BacktestDataBasis,
     BacktestReport,
     headline,
     render_html,
     render_markdown,
 )
-from engine.telemetry.context import ChangeEvent
 from tests.unit.incidents.backtest.simulated_shop import Shop
 
 ODD = "<img src=x onerror=alert(1)>|[a](javascript:b)\n# c"

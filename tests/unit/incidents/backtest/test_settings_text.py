@@ -1,12 +1,12 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.backtest.analysis import BacktestIncident
-from engine.backtest.comparison import ComparedIncident
-from engine.backtest.past_alerts import PastAlert
-from engine.backtest.settings_text import SuggestedLimit, harmless_restarts, memory_limits
-from engine.telemetry.context import ChangeEvent
-from engine.telemetry.platform_history import STARTED
+from engine.observe.telemetry.context import ChangeEvent
+from engine.observe.telemetry.platform_history import STARTED
+from engine.reports.backtest.analysis import BacktestIncident
+from engine.reports.backtest.comparison import ComparedIncident
+from engine.reports.backtest.past_alerts import PastAlert
+from engine.reports.backtest.settings_text import SuggestedLimit, harmless_restarts, memory_limits
 from tests.unit.incidents.backtest.simulated_shop import Shop
 
 START = ChangeEvent(1_000, STARTED, "", "orders")

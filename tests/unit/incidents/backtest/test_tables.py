@@ -5,9 +5,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from engine.backtest.tables import changes_in, pages_in, text_of
 from engine.core.codec import Malformed
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.reports.backtest.tables import changes_in, pages_in, text_of
 
 NAMES = ServiceNames(("orders", "payments"))
 AT_S = datetime(2026, 5, 1, 10, 33, tzinfo=UTC).timestamp()

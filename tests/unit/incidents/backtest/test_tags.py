@@ -2,9 +2,9 @@ import subprocess
 
 import pytest
 
-from engine.backtest.tags import releases_in
-from engine.incidents.git_changes import tags_in
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.service_names import ServiceNames
+from engine.reports.backtest.tags import releases_in
+from engine.reports.incidents.git_changes import tags_in
 
 NAMES = ServiceNames(("orders", "payments"))
 

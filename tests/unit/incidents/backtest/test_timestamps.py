@@ -2,7 +2,7 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from engine.backtest.timestamps import (
+from engine.reports.backtest.timestamps import (
     DateFieldOrder,
     detect_date_order,
     parse_timestamp_s,

@@ -1,8 +1,8 @@
-from engine.backtest.exporter_history import past_workload_events
-from engine.backtest.responses import PrometheusSeries
-from engine.backtest.workload_history import LostNodeChecks
-from engine.checks.model import FindingSeverity
-from engine.telemetry.promql.answers import Sample
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.telemetry.promql.answers import Sample
+from engine.reports.backtest.exporter_history import past_workload_events
+from engine.reports.backtest.responses import PrometheusSeries
+from engine.reports.backtest.workload_history import LostNodeChecks
 from tests.unit.telemetry.promql.test_reading import reading_of
 
 POD = {"namespace": "shop", "pod": "cart-7d9f6c5b8-x2x4z"}

@@ -15,20 +15,24 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.assistant.investigations.cases import BUNDLED_CASES, read_cases, unpack_recording
-from engine.assistant.investigations.runner import (
+from engine.cli.common.temporary_llm_worker import temporary_llm_worker
+from engine.core.codec import Malformed
+from engine.core.paths import DataPaths
+from engine.llm.investigation.record import InvestigationStatus
+from engine.reports.assistant.investigations.cases import (
+    BUNDLED_CASES,
+    read_cases,
+    unpack_recording,
+)
+from engine.reports.assistant.investigations.runner import (
     answer_question,
     new_investigation,
     run_investigation,
 )
-from engine.assistant.mcp_tools.toolbox import open_toolbox
-from engine.cli.temporary_llm_worker import temporary_llm_worker
-from engine.core.codec import Malformed
-from engine.core.paths import DataPaths
-from engine.incidents.opinions.store import InvestigationStore
-from engine.incidents.proposals.client import LOOP_CLIENT, client_key_file
-from engine.incidents.proposals.protocol import ProposalResult, ProposalStage
-from engine.llm.investigation.record import InvestigationStatus
+from engine.reports.assistant.mcp_tools.toolbox import open_toolbox
+from engine.reports.incidents.opinions.store import InvestigationStore
+from engine.reports.incidents.proposals.client import LOOP_CLIENT, client_key_file
+from engine.reports.incidents.proposals.protocol import ProposalResult, ProposalStage
 from engine.server.views.investigation_queue import run_in_process
 from engine.stream.remote_queries import remote_query_error
 from tests.tool_model_server import Call, Seen, ToolModelServer, tool_model_server
@@ -200,7 +204,7 @@ async def test_a_proposal_is_for_the_investigated_incident_and_its_reason_is_mas
         proposed.append((fields["incident"], fields["text"]))
         return ProposalResult("1", "restart payments", ProposalStage.WAITING, "no vote yet")
 
-    monkeypatch.setattr("engine.assistant.mcp_tools.proposal.propose_action", propose)
+    monkeypatch.setattr("engine.reports.assistant.mcp_tools.proposal.propose_action", propose)
     async with temporary_llm_worker(tmp_path / "llm.toml") as worker:
         record = new_investigation("1")
         await run_investigation(record, paths.root, worker, lambda _: None, may_propose=True)

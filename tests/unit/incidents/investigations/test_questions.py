@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.assistant.investigations.questions import PASSED_ON
-from engine.cli.temporary_llm_worker import temporary_llm_worker
+from engine.cli.common.temporary_llm_worker import temporary_llm_worker
 from engine.core.paths import DataPaths
+from engine.reports.assistant.investigations.questions import PASSED_ON
 from tests.model_server import open_model_server
 from tests.tool_model_server import Call, Seen, tool_model_server
 from tests.unit.incidents.investigations.test_commands import LABEL, reader

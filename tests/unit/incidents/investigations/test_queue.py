@@ -10,9 +10,6 @@ from msgspec.structs import replace
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.incidents.opinions import store as store_module
-from engine.incidents.opinions.store import InvestigationStore, investigation_to_show
-from engine.incidents.opinions.wording import opinion_of
 from engine.llm.investigation.record import (
     Citation,
     Investigation,
@@ -21,6 +18,9 @@ from engine.llm.investigation.record import (
     InvestigationStep,
 )
 from engine.llm.settings import InvestigationConfig, LlmConfig, write_worker_config
+from engine.reports.incidents.opinions import store as store_module
+from engine.reports.incidents.opinions.store import InvestigationStore, investigation_to_show
+from engine.reports.incidents.opinions.wording import opinion_of
 from engine.server.views import investigation_queue
 from engine.server.views.investigation_queue import InvestigationQueue
 from engine.stream.state import ScreenState

@@ -3,19 +3,19 @@
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 
-from engine.assistant.mcp_tools.toolbox import open_toolbox
-from engine.checks.collector import Collector, ServiceTarget
-from engine.checks.model import CheckReport
 from engine.config.loader import settings_of
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.llm.toolbox import Toolbox
+from engine.observe.checks.collector import Collector, ServiceTarget
+from engine.observe.checks.model import CheckReport
+from engine.observe.telemetry.log_examples import RecentExamples
+from engine.reports.assistant.mcp_tools.toolbox import open_toolbox
 from engine.server.delivery.evidence_recorder import EvidenceRecorder, MachineView
 from engine.server.diagnostics.diagnostic_socket import serve_diagnostic_socket
 from engine.server.diagnostics.live_diagnostics import LiveDiagnostics
 from engine.stream.hub import open_hub
 from engine.stream.queries import DiagnosticQuery, Diagnostics
-from engine.telemetry.log_examples import RecentExamples
 from tests.console.shop_queries import ShopQueries
 from tests.unit.incidents.mcp_tools.recorded_shop import OPEN_MS, state_at
 

@@ -5,7 +5,9 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.checks.evidence.model import (
+from engine.core.paths import DataPaths
+from engine.core.types import ChangeKind, HypothesisEvidence, SignalId, SignalKind
+from engine.observe.checks.evidence.model import (
     EvidenceSnapshot,
     Peer,
     ProcessState,
@@ -15,18 +17,16 @@ from engine.checks.evidence.model import (
     StackGroup,
     encode_snapshot,
 )
-from engine.checks.evidence.read.store import SnapshotStore
-from engine.checks.evidence.stacks import SLOW_LOG
-from engine.core.paths import DataPaths
-from engine.core.types import ChangeKind, HypothesisEvidence, SignalId, SignalKind
-from engine.incidents.recorded_details import DetailKind
-from engine.incidents.state_history import StateHistory
+from engine.observe.checks.evidence.read.store import SnapshotStore
+from engine.observe.checks.evidence.stacks import SLOW_LOG
+from engine.observe.telemetry.buffer import TelemetryBuffer
+from engine.observe.telemetry.log_example_store import FILE_NAME, LogExampleStore
+from engine.observe.telemetry.log_examples import LogExample
+from engine.observe.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
+from engine.reports.incidents.recorded_details import DetailKind
+from engine.reports.incidents.state_history import StateHistory
 from engine.stream.queries import LogEntry, RouteTraffic, ServiceDetails
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
-from engine.telemetry.buffer import TelemetryBuffer
-from engine.telemetry.log_example_store import FILE_NAME, LogExampleStore
-from engine.telemetry.log_examples import LogExample
-from engine.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
 from tests.cluster_harness import CHECKOUT, DIAGNOSIS, PAYMENTS, ClusterHarness, restart
 from tests.example_changes import entry, store
 from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, CRASH, write_ledger

@@ -8,18 +8,18 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from engine.checks.collector import (
+from engine.core.paths import DataPaths
+from engine.observe.checks.collector import (
     CheckContext,
     CheckUnavailableError,
     CollectorResult,
     ServiceTarget,
 )
-from engine.checks.traffic.collectors import TrafficCollector
-from engine.checks.traffic.settings import AccessLogConfig, TrafficConfig
-from engine.core.paths import DataPaths
-from engine.incidents.diagnostics.wording import clock_time
+from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.settings import AccessLogConfig, TrafficConfig
+from engine.observe.telemetry.log_examples import RecentExamples
+from engine.reports.incidents.diagnostics.wording import clock_time
 from engine.server.delivery.check_socket import serve_check_socket
-from engine.telemetry.log_examples import RecentExamples
 from tests.unit.checks.test_runner import Scripted, finding, scheduler_of, until
 from tests.unit.incidents.mcp_tools.live_shop import live_tools
 from tests.unit.incidents.mcp_tools.recorded_shop import OPEN_MS, TEMPLATE, write_recording

@@ -1,8 +1,8 @@
 """The tool that proposes actions, with five simulated agents that vote."""
 
-from engine.assistant.mcp_tools.toolbox import InstanceToolbox
 from engine.consensus.state_machine import IncidentStatus
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.reports.assistant.mcp_tools.toolbox import InstanceToolbox
 from tests.unit.agents.checked_site import WEB
 from tests.unit.agents.test_manual_actions import newest
 from tests.unit.server.test_proposals import SiteEngine

@@ -7,15 +7,15 @@ from typing import get_args
 import pytest
 from msgspec.structs import replace
 
-from engine.assistant.mcp_tools import results
-from engine.assistant.mcp_tools.arguments import KubernetesKind
-from engine.assistant.mcp_tools.state_text import change_lines
-from engine.assistant.mcp_tools.toolbox import InstanceToolbox, open_toolbox
 from engine.core.paths import DataPaths
 from engine.core.types import HypothesisEvidence, SignalId, SignalKind
-from engine.incidents.diagnostics.wording import series
 from engine.integrations.kubernetes.object_text import KINDS
 from engine.llm.toolbox import Toolbox
+from engine.reports.assistant.mcp_tools import results
+from engine.reports.assistant.mcp_tools.arguments import KubernetesKind
+from engine.reports.assistant.mcp_tools.state_text import change_lines
+from engine.reports.assistant.mcp_tools.toolbox import InstanceToolbox, open_toolbox
+from engine.reports.incidents.diagnostics.wording import series
 from engine.stream.queries import ChangeDetails, Diagnostics
 from engine.stream.state import ChangeRow
 from tests.cluster_harness import DIAGNOSIS, PAYMENTS, ClusterHarness

@@ -2,13 +2,13 @@
 
 import pytest
 
-from engine.assistant.mcp_tools.results import tool_result
-from engine.checks.collector import CollectorResult
-from engine.checks.tracking import ReportBuilder
-from engine.checks.traffic.blocking import address_rule
-from engine.checks.traffic.saturation import RULE_PREFIX
 from engine.core.redaction import redact_example
-from engine.incidents.diagnostics.machine import describe_reports
+from engine.observe.checks.collector import CollectorResult
+from engine.observe.checks.tracking import ReportBuilder
+from engine.observe.checks.traffic.blocking import address_rule
+from engine.observe.checks.traffic.saturation import RULE_PREFIX
+from engine.reports.assistant.mcp_tools.results import tool_result
+from engine.reports.incidents.diagnostics.machine import describe_reports
 from engine.stream.queries import Diagnostics
 from tests.unit.checks.traffic.test_saturation import BOT, Site, flooded
 

@@ -1,23 +1,23 @@
 """Results that once misled an investigator."""
 
-from engine.assistant.mcp_tools.investigation import TOOLS, ToolContext
-from engine.assistant.mcp_tools.moment import Moment
-from engine.changes.verdicts.ids import Metric
-from engine.changes.verdicts.wording import describe_figure
 from engine.config.loader import settings_of
-from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.paths import DataPaths
 from engine.core.types import Figure
-from engine.incidents.diagnostics.log_patterns import LogPatterns
-from engine.incidents.diagnostics.machine import describe_status
-from engine.incidents.diagnostics.period import Period
+from engine.observe.changes.verdicts.ids import Metric
+from engine.observe.changes.verdicts.wording import describe_figure
+from engine.observe.fleet.manifest import ServiceStatus
+from engine.observe.telemetry.buffer import BufferedSecond
+from engine.observe.telemetry.log_examples import LogExample
+from engine.observe.telemetry.records import LogRecord
+from engine.reports.assistant.mcp_tools.investigation import TOOLS, ToolContext
+from engine.reports.assistant.mcp_tools.moment import Moment
+from engine.reports.incidents.diagnostics.log_patterns import LogPatterns
+from engine.reports.incidents.diagnostics.machine import describe_status
+from engine.reports.incidents.diagnostics.period import Period
 from engine.server.views.screen_data import _configured
 from engine.stream.queries import LogPatternsQuery
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, TrendRow
-from engine.telemetry.buffer import BufferedSecond
-from engine.telemetry.log_examples import LogExample
-from engine.telemetry.records import LogRecord
 from tests.console.shop_queries import ShopQueries
 
 SETTINGS = """

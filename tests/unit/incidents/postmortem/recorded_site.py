@@ -5,18 +5,18 @@ from pathlib import Path
 
 import msgspec
 
-from engine.checks.model import CheckedObject
-from engine.checks.sites.catalogue import SITE_DOWN
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.types import ImpactMeasured
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.views.summaries import closed_incident_summary
-from engine.incidents.views.timelines import IncidentTimelines
-from engine.summary.model import IncidentSummary
-from engine.summary.traffic_impact import MeasuredTraffic
-from engine.telemetry.samples import Observation
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.sites.catalogue import SITE_DOWN
+from engine.observe.telemetry.samples import Observation
+from engine.outputs.summary.model import IncidentSummary
+from engine.outputs.summary.traffic_impact import MeasuredTraffic
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.views.summaries import closed_incident_summary
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from tests.cluster_harness import VERIFIER
 from tests.unit.agents.checked_site import FLEET, WEB
 from tests.unit.consensus.ledger.ledger_writer import Notary

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.timeline import format_authors
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.timeline import format_authors
 from tests.cluster_harness import CHECKOUT
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 

@@ -5,10 +5,10 @@ from datetime import UTC
 from pathlib import Path
 
 from controlroom.console.draw.history import reliability_text
-from engine.incidents.postmortem.reliability import reliability
-from engine.incidents.state_history import StateHistory, read_stops
+from engine.outputs.web.history_page import history_page
+from engine.reports.incidents.postmortem.reliability import reliability
+from engine.reports.incidents.state_history import StateHistory, read_stops
 from engine.stream.state import ScreenState
-from engine.web.history_page import history_page
 
 NOW_MS = 1_800_000_000_000  # January 15, 08:00 UTC
 DAY_MS = 86_400_000

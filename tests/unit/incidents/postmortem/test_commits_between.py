@@ -9,19 +9,19 @@ import pytest
 
 from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import ChangeInitiator, ServiceChangeKind, ServiceChangeObserved
-from engine.incidents.git_changes import (
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.model import CommitRange
+from engine.reports.incidents.git_changes import (
     MAX_LISTED_COMMITS,
     MAX_SUBJECT_LENGTH,
     commits_between,
     repository_error,
 )
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
-from engine.incidents.state_history import StateHistory
-from engine.incidents.views.situation import troubles
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.reports.incidents.state_history import StateHistory
+from engine.reports.incidents.views.situation import troubles
 from engine.server.views.commit_lookup import CommitLookup
-from engine.summary.impact import ImpactTracker
-from engine.summary.model import CommitRange
 from tests.cluster_harness import AGENTS, CHECKOUT, PAYMENTS, ClusterHarness
 from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, write_ledger
 from tests.until import until

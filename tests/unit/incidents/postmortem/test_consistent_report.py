@@ -17,7 +17,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.history import IncidentHistory
 from engine.stream.state import Health, ServiceRow
 from tests import cluster_harness
 from tests.cluster_harness import CHECKOUT, DETECTION, DIAGNOSIS, PAYMENTS, RESOLUTION

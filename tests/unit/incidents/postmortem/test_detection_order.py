@@ -5,8 +5,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from engine.incidents.postmortem.builder import _timeline
-from engine.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.builder import _timeline
+from engine.reports.incidents.postmortem.history import IncidentHistory
 from tests.cluster_harness import CHECKOUT
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 

@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.impact import success_graph
-from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.outputs.summary.model import UserImpact
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.impact import success_graph
+from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import Health, LinkRow, ScreenState
-from engine.summary.model import UserImpact
 from tests.cluster_harness import DIAGNOSIS, ClusterHarness, restart
 from tests.unit.incidents.ask.shop_week import write_week
 from tests.unit.incidents.postmortem.incident_ledgers import CRASH, passing, write_ledger

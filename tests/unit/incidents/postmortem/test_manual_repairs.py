@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ChangeKind
-from engine.incidents.postmortem.wording import describe_status
-from engine.incidents.views.summaries import open_incident_summary
+from engine.outputs.summary.formatting import describe_response
+from engine.reports.incidents.postmortem.wording import describe_status
+from engine.reports.incidents.views.summaries import open_incident_summary
 from engine.stream.changes import ChangeHistory, ShownChange
 from engine.stream.labels import status_label
-from engine.summary.formatting import describe_response
 from tests.unit.agents.checked_site import WEB
 from tests.unit.agents.test_own_actions import stop
 from tests.unit.incidents.postmortem.recorded_site import RecordedSite

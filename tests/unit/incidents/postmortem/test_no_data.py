@@ -6,18 +6,18 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.assistant.ask.first_line import answer_downtime
-from engine.assistant.ask.question import ParsedQuestion
-from engine.assistant.ask.user_availability import UserAvailability
 from engine.core.types import ProbeRun
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.model import Postmortem
-from engine.incidents.postmortem.probe_evidence import probe_evidence
-from engine.incidents.state_history import StateHistory
+from engine.outputs.summary.impact import RECOVERY_MS, ImpactMeter, failing_now
+from engine.outputs.summary.model import OffLedgerDetails, UserImpact
+from engine.reports.assistant.ask.first_line import answer_downtime
+from engine.reports.assistant.ask.question import ParsedQuestion
+from engine.reports.assistant.ask.user_availability import UserAvailability
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.model import Postmortem
+from engine.reports.incidents.postmortem.probe_evidence import probe_evidence
+from engine.reports.incidents.state_history import StateHistory
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import Health, LinkRow, ScreenState, SloRow
-from engine.summary.impact import RECOVERY_MS, ImpactMeter, failing_now
-from engine.summary.model import OffLedgerDetails, UserImpact
 from tests.cluster_harness import AGENTS, CHECKOUT
 from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS
 from tests.unit.incidents.postmortem.timed_cluster import HOUR_MS, TimedCluster

@@ -6,15 +6,15 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.cli import report
+from engine.cli.incident import report
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine.entry_times import HORIZON, RECEIPT_NOTE
 from engine.core.paths import DataPaths
 from engine.core.types import EntryTime, EntryTimes, IncidentOpened, NoteAdded
-from engine.incidents.postmortem import index
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.views.summaries import closed_incident_summaries
-from engine.incidents.views.timelines import AWAIT_TIMES_MS, IncidentTimelines
+from engine.reports.incidents.postmortem import index
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.views.summaries import closed_incident_summaries
+from engine.reports.incidents.views.timelines import AWAIT_TIMES_MS, IncidentTimelines
 from tests.cluster_harness import AGENTS, ANOMALY, CHECKOUT, DIAGNOSIS, OPERATOR, restart
 from tests.unit.consensus.ledger.ledger_writer import Notary
 from tests.unit.incidents.postmortem.incident_ledgers import (

@@ -9,10 +9,10 @@ from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.core.codec import Malformed
 from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import NoteAdded
-from engine.incidents.postmortem import index
-from engine.incidents.postmortem.history import IncidentHistory, ledger_at
-from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
-from engine.incidents.state_history import (
+from engine.reports.incidents.postmortem import index
+from engine.reports.incidents.postmortem.history import IncidentHistory, ledger_at
+from engine.reports.incidents.postmortem.ledger_reader import LedgerFileReplayer
+from engine.reports.incidents.state_history import (
     CONTEXT_RECORDS,
     MAX_RECENT_RECORDS,
     StateHistory,

@@ -12,7 +12,7 @@ import msgspec
 import pytest
 from markdown_it import MarkdownIt
 
-from engine.cli.incident import _as_csv
+from engine.cli.incident.history import _as_csv
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.core.codec import Malformed
@@ -40,22 +40,22 @@ from engine.core.types import (
     SloProbeReported,
     UndoStepExecuted,
 )
-from engine.incidents.postmortem.action_items import _FOLLOW_UP_BY_KIND
-from engine.incidents.postmortem.escaping import escape_cell, escape_markdown
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.impact import (
+from engine.outputs.summary.impact import ImpactTracker
+from engine.reports.incidents.postmortem.action_items import _FOLLOW_UP_BY_KIND
+from engine.reports.incidents.postmortem.escaping import escape_cell, escape_markdown
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.impact import (
     ProbeStateChange,
     failure_periods,
     periods_during,
     record_probe_report,
 )
-from engine.incidents.postmortem.model import Postmortem
-from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
-from engine.incidents.postmortem.wording import describe_failure
-from engine.incidents.state_history import StateHistory
-from engine.incidents.views.summaries import open_incident_summary as told_now
+from engine.reports.incidents.postmortem.model import Postmortem
+from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.reports.incidents.postmortem.wording import describe_failure
+from engine.reports.incidents.state_history import StateHistory
+from engine.reports.incidents.views.summaries import open_incident_summary as told_now
 from engine.stream.state import Health, LinkRow, ScreenState
-from engine.summary.impact import ImpactTracker
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,

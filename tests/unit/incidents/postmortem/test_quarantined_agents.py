@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from engine.core.types import AssessmentVerdict
-from engine.incidents.postmortem import history
-from engine.incidents.postmortem.action_items import REPLACE
+from engine.reports.incidents.postmortem import history
+from engine.reports.incidents.postmortem.action_items import REPLACE
 from tests.cluster_harness import COMMUNICATION, ClusterHarness, restart
 from tests.unit.incidents.postmortem.test_postmortem import told
 

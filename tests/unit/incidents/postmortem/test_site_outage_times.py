@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.registry import CHECKS
 from engine.core.quantities import format_time_span
-from engine.incidents.views.briefs import BriefContext, incident_brief
-from engine.incidents.views.summaries import open_incident_summary
+from engine.observe.checks.registry import CHECKS
+from engine.outputs.summary.formatting import describe_losses, describe_response
+from engine.outputs.summary.model import IncidentSummary
+from engine.reports.incidents.views.briefs import BriefContext, incident_brief
+from engine.reports.incidents.views.summaries import open_incident_summary
 from engine.stream.incident_status import duration_label
-from engine.summary.formatting import describe_losses, describe_response
-from engine.summary.model import IncidentSummary
 from tests.unit.agents.checked_site import WEB
 from tests.unit.incidents.postmortem.recorded_site import SHOP, RecordedSite
 

@@ -7,14 +7,14 @@ import pytest
 from msgspec.structs import replace
 
 import main
-from engine.checks.evidence.model import (
+from engine.observe.checks.evidence.model import (
     EvidenceSnapshot,
     ProcessState,
     ServiceEvidence,
     SnapshotTrigger,
     encode_snapshot,
 )
-from engine.checks.evidence.read.store import SnapshotStore
+from engine.observe.checks.evidence.read.store import SnapshotStore
 from tests.cluster_harness import CHECKOUT
 from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 

@@ -6,10 +6,10 @@ import pytest
 
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.core.types import AutomationFrozen, AutomationUnfrozen, PlanOutdated, Policy
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.model import Postmortem
-from engine.incidents.views.summaries import closed_incident_summaries
-from engine.incidents.views.timelines import IncidentTimelines
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.model import Postmortem
+from engine.reports.incidents.views.summaries import closed_incident_summaries
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, OPERATOR, ClusterHarness, restart
 from tests.unit.consensus.ledger.ledger_writer import Notary
 from tests.unit.incidents.postmortem.incident_ledgers import CRASH, write_ledger

@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from pathlib import Path
 
-from engine.agents.records.observation_recorder import ObservationRecorder
-from engine.agents.stopwatch import Now
+from engine.agents.planning.records.observation_recorder import ObservationRecorder
+from engine.agents.planning.stopwatch import Now
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.state_machine import StateEvent
 from engine.core.types import AgentId, AgentProbeReport, AuthorId, Operation, ServiceName

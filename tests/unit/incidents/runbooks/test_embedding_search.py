@@ -13,13 +13,13 @@ from numpy.typing import NDArray
 from engine.config.loader import RunbooksConfig
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.incidents.runbooks import embedding_search
-from engine.incidents.runbooks.embedding_search import EmbeddingFinder
-from engine.incidents.runbooks.encoder import open_encoder
-from engine.incidents.runbooks.entry import RunbookQuery
-from engine.incidents.runbooks.instance_search import embedding_model_of, runbook_directory
-from engine.incidents.runbooks.keyword_search import RunbookSearch
-from engine.incidents.runbooks.search_index import SearchIndex
+from engine.reports.incidents.runbooks import embedding_search
+from engine.reports.incidents.runbooks.embedding_search import EmbeddingFinder
+from engine.reports.incidents.runbooks.encoder import open_encoder
+from engine.reports.incidents.runbooks.entry import RunbookQuery
+from engine.reports.incidents.runbooks.instance_search import embedding_model_of, runbook_directory
+from engine.reports.incidents.runbooks.keyword_search import RunbookSearch
+from engine.reports.incidents.runbooks.search_index import SearchIndex
 from main import main
 from tests.vectors import vector
 
@@ -206,7 +206,9 @@ def test_onnxruntime_is_imported_with_its_telemetry_switched_off(tmp_path: Path)
     (tmp_path / "onnxruntime.py").write_text(
         "import os, sys; print(os.environ.get('ORT_DISABLE_TELEMETRY')); sys.exit()"
     )
-    program = "from engine.incidents.runbooks.encoder import OnnxEmbedder; OnnxEmbedder(None, '')"
+    program = (
+        "from engine.reports.incidents.runbooks.encoder import OnnxEmbedder; OnnxEmbedder(None, '')"
+    )
     environment = {"PYTHONPATH": f"{tmp_path}{os.pathsep}{MAIN.parent}"}
 
     printed = subprocess.check_output((sys.executable, "-c", program), env=environment, text=True)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.incidents.runbooks.markdown import parse_runbook
+from engine.reports.incidents.runbooks.markdown import parse_runbook
 
 TITLE = "Billing is slow when the pool is empty"
 

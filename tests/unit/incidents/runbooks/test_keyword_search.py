@@ -4,15 +4,15 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_settings import examine_settings
+from engine.cli.doctor.settings import examine_settings
 from engine.config.loader import prepare
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.incidents.runbooks import directory as folder_module
-from engine.incidents.runbooks.entry import RunbookQuery, SearchEntry, SearchEntrySource
-from engine.incidents.runbooks.incident_entries import entries_of
-from engine.incidents.runbooks.keyword_search import RunbookSearch, open_runbook_search
-from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry
+from engine.reports.incidents.runbooks import directory as folder_module
+from engine.reports.incidents.runbooks.entry import RunbookQuery, SearchEntry, SearchEntrySource
+from engine.reports.incidents.runbooks.incident_entries import entries_of
+from engine.reports.incidents.runbooks.keyword_search import RunbookSearch, open_runbook_search
+from engine.reports.incidents.runbooks.search_index import SearchIndex, VersionedEntry
 from engine.stream.past_incidents import PastIncident
 from main import main
 from tests.cluster_harness import SHOP
@@ -90,7 +90,7 @@ def test_only_what_changed_is_read_again(ours: Path, monkeypatch: pytest.MonkeyP
     library = library_of(ours)
     read, real = [], folder_module.read_runbook
     monkeypatch.setattr(
-        "engine.incidents.runbooks.keyword_search.read_runbook",
+        "engine.reports.incidents.runbooks.keyword_search.read_runbook",
         lambda *its: (read.append(its[1]), real(*its))[1],
     )
     (ours / "disk.md").write_text("# The certificate has expired")
@@ -146,7 +146,7 @@ def test_an_incident_gets_the_runbook_that_is_about_it_or_none(ours: Path) -> No
 def test_rare_words_are_compared_where_common_ones_would_take_too_long(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("engine.incidents.runbooks.search_index.MAX_MATCHES", 10)
+    monkeypatch.setattr("engine.reports.incidents.runbooks.search_index.MAX_MATCHES", 10)
     shelf = SearchIndex()
     shelf.change(
         SearchEntrySource.RUNBOOK,

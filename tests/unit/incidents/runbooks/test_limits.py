@@ -4,13 +4,13 @@ from datetime import UTC, datetime
 
 import pytest
 
-from engine.analysis.diagnosis.diffs import MAX_DIFF, read_diff
-from engine.assistant.ask.question import MAX_CHARACTERS, parse_question
-from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.agents.analysis.diagnosis.diffs import MAX_DIFF, read_diff
 from engine.core.codec import Malformed
-from engine.incidents.postmortem.template import MAX_DOCUMENT, _fill_template
-from engine.incidents.runbooks.directory import MAX_BYTES
-from engine.incidents.runbooks.markdown import parse_runbook
+from engine.observe.fleet.manifest import read_manifest
+from engine.reports.assistant.ask.question import MAX_CHARACTERS, parse_question
+from engine.reports.incidents.postmortem.template import MAX_DOCUMENT, _fill_template
+from engine.reports.incidents.runbooks.directory import MAX_BYTES
+from engine.reports.incidents.runbooks.markdown import parse_runbook
 from tests.cluster_harness import SHOP
 from tests.parser_limits import assert_held_at_its_limit
 

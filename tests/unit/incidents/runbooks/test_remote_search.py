@@ -10,11 +10,6 @@ import pytest
 
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
-from engine.incidents.runbooks.entry import RunbookQuery, SearchEntrySource, SearchMatch
-from engine.incidents.runbooks.instance_search import InstanceRunbookSearch
-from engine.incidents.runbooks.keyword_search import RunbookSearch
-from engine.incidents.runbooks.remote_search import LlmWorkerFinder
-from engine.incidents.runbooks.search_index import SearchIndex
 from engine.llm.budget import LlmCostStore
 from engine.llm.knowledge_base import KnowledgeBase
 from engine.llm.prices import NANO, Price
@@ -23,6 +18,11 @@ from engine.llm.search_request import RunbookCandidate, SemanticSearchRequest
 from engine.llm.semantic_search import SemanticSearcher, create_semantic_searcher
 from engine.llm.settings import LlmBudget, LlmConfig
 from engine.llm.titan import TitanEmbeddingProvider
+from engine.reports.incidents.runbooks.entry import RunbookQuery, SearchEntrySource, SearchMatch
+from engine.reports.incidents.runbooks.instance_search import InstanceRunbookSearch
+from engine.reports.incidents.runbooks.keyword_search import RunbookSearch
+from engine.reports.incidents.runbooks.remote_search import LlmWorkerFinder
+from engine.reports.incidents.runbooks.search_index import SearchIndex
 from tests.bedrock_server import BedrockServer, bedrock_server
 from tests.model_server import open_model_server
 

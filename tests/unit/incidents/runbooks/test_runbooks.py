@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.incidents.runbooks.encoding import decode_text
-from engine.incidents.runbooks.markdown import parse_runbook
-from engine.incidents.runbooks.terms import search_terms
+from engine.reports.incidents.runbooks.encoding import decode_text
+from engine.reports.incidents.runbooks.markdown import parse_runbook
+from engine.reports.incidents.runbooks.terms import search_terms
 
 SERVICES = ("payments", "order-service", "gateway")
 TEXT = "# Käse läuft über\r\n\r\nWärme — prüfen\r\n"

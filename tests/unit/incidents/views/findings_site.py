@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
-from engine.checks.model import CheckedObject
-from engine.checks.registry import CHECKS
-from engine.incidents.views.situation import troubles
-from engine.notify.engine_status import OpenProblem
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.registry import CHECKS
+from engine.observe.telemetry.samples import ChecksObservation, Observation
+from engine.outputs.notify.engine_status import OpenProblem
+from engine.outputs.summary.impact import ImpactTracker
+from engine.reports.incidents.views.situation import troubles
 from engine.server.views.finding_texts import FindingTexts
-from engine.summary.impact import ImpactTracker
-from engine.telemetry.samples import ChecksObservation, Observation
 from tests.unit.agents.checked_site import DB, Site
 
 LOCK, ROUTE, FILLING = (

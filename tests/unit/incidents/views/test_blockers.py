@@ -13,10 +13,10 @@ from engine.core.types import (
     Policy,
     StepFailureExplained,
 )
-from engine.incidents.views import Projection
-from engine.incidents.views.alarms import escalation_alarms
-from engine.incidents.views.situation import troubles
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.alarms import escalation_alarms
+from engine.reports.incidents.views.situation import troubles
 from tests.cluster_harness import (
     ACTUATOR,
     AGENTS,

@@ -18,17 +18,17 @@ from engine.core.types import (
     ObjectRef,
     StopQuery,
 )
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.listing import row_of
-from engine.incidents.replay import read_recording
-from engine.incidents.views import Projection
-from engine.incidents.views.brief_writer import BriefWriter
-from engine.incidents.views.step_commands import step_command
-from engine.incidents.views.summaries import open_incident_summary
+from engine.outputs.web.controls import incident_controls
+from engine.outputs.web.exchange import Session
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.listing import row_of
+from engine.reports.incidents.replay import read_recording
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.brief_writer import BriefWriter
+from engine.reports.incidents.views.step_commands import step_command
+from engine.reports.incidents.views.summaries import open_incident_summary
 from engine.stream.briefs import IF_FROZEN, IF_REJECTED, IF_UNANSWERED, FixStep
 from engine.stream.queries import ChangesQuery, HistoryQuery, IncidentQuery, LogQuery, QueryFailed
-from engine.web.controls import incident_controls
-from engine.web.exchange import Session
 from tests.cluster_harness import OPERATOR, ClusterHarness
 from tests.console.briefed_states import waiting
 from tests.unit.agents.checked_site import DB, WEB

@@ -6,8 +6,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from controlroom.console.draw.ledger import _operations
-from engine.assistant.ask.first_line import IncidentAnswerer
-from engine.cli.change import _details
+from engine.cli.change.history import _details
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.state_machine import StateEvent
@@ -19,17 +18,18 @@ from engine.core.types import (
     ServiceChangeKind,
     ServiceChangeObserved,
 )
-from engine.incidents.postmortem.builder import build_postmortem
-from engine.incidents.postmortem.collector import IncidentCollector
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
-from engine.incidents.postmortem.timeline import phrase_of
-from engine.incidents.views.situation import troubles
+from engine.outputs.summary.actions import changes_before
+from engine.outputs.summary.change_text import shown_change
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.model import PrecedingChange
+from engine.reports.assistant.ask.first_line import IncidentAnswerer
+from engine.reports.incidents.postmortem.builder import build_postmortem
+from engine.reports.incidents.postmortem.collector import IncidentCollector
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.reports.incidents.postmortem.timeline import phrase_of
+from engine.reports.incidents.views.situation import troubles
 from engine.stream.changes import WhatChanged
-from engine.summary.actions import changes_before
-from engine.summary.change_text import shown_change
-from engine.summary.impact import ImpactTracker
-from engine.summary.model import PrecedingChange
 from tests.cluster_harness import AGENTS, CHECKOUT, OPERATOR, PAYMENTS, VERIFIER
 from tests.example_changes import HEALTHY, entry
 from tests.unit.agents.checked_site import DB, WEB

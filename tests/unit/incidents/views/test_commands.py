@@ -10,7 +10,7 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
-from engine.incidents.views.commands import manual_command
+from engine.reports.incidents.views.commands import manual_command
 
 POSTGRES, REDIS = ServiceName("postgres"), ServiceName("redis")
 

@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import CheckReport, CollectorStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     ChangeKind,
@@ -14,25 +13,26 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.views import Projection
-from engine.incidents.views.brief_writer import BriefWriter
-from engine.incidents.views.briefs import BriefContext, _impact, _votes
-from engine.incidents.views.change_facts import change_row
-from engine.incidents.views.fleet import service_rows
-from engine.incidents.views.gaps import _unavailable_checks
-from engine.incidents.views.undo_plans import describe_undo_plan
+from engine.observe.checks.model import CheckReport, CollectorStatus
+from engine.observe.telemetry.cadence import EVERY_SECOND
+from engine.observe.telemetry.samples import LinkObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.summary.builder import SummaryContext, build_summary, describe_hypothesis
+from engine.outputs.summary.change_text import change_statement
+from engine.outputs.summary.formatting import broke, short_headline
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.model import IncidentSummary, SuspectedCause
+from engine.outputs.summary.what_changed import with_later_verdicts
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.brief_writer import BriefWriter
+from engine.reports.incidents.views.briefs import BriefContext, _impact, _votes
+from engine.reports.incidents.views.change_facts import change_row
+from engine.reports.incidents.views.fleet import service_rows
+from engine.reports.incidents.views.gaps import _unavailable_checks
+from engine.reports.incidents.views.undo_plans import describe_undo_plan
 from engine.stream.changes import ShownChange, WhatChanged
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import Health, ScreenState, SloRow, WorkRow
-from engine.summary.builder import SummaryContext, build_summary, describe_hypothesis
-from engine.summary.change_text import change_statement
-from engine.summary.formatting import broke, short_headline
-from engine.summary.impact import ImpactTracker
-from engine.summary.model import IncidentSummary, SuspectedCause
-from engine.summary.what_changed import with_later_verdicts
-from engine.telemetry.cadence import EVERY_SECOND
-from engine.telemetry.samples import LinkObservation
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import AGENTS, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
 from tests.unit.incidents.views.test_projection import DIAGNOSIS_SAID

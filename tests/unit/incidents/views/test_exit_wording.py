@@ -3,18 +3,18 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.core.types import FaultKind
-from engine.incidents.views.briefs import BriefContext, incident_brief
-from engine.incidents.views.situation import troubles
-from engine.incidents.views.summaries import closed_incident_summary
-from engine.notify.engine_status import OpenProblem, StatedCause
-from engine.platforms.observed_state import ObservedState
-from engine.summary.builder import SummaryContext, build_summary
-from engine.summary.exits import with_observed_exits
-from engine.summary.formatting import broke, describe_problem
-from engine.summary.impact import ImpactTracker
-from engine.summary.model import ExitKind, SuspectedCause
+from engine.observe.fleet.manifest import FleetStatus
+from engine.observe.platforms.observed_state import ObservedState
+from engine.outputs.notify.engine_status import OpenProblem, StatedCause
+from engine.outputs.summary.builder import SummaryContext, build_summary
+from engine.outputs.summary.exits import with_observed_exits
+from engine.outputs.summary.formatting import broke, describe_problem
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.model import ExitKind, SuspectedCause
+from engine.reports.incidents.views.briefs import BriefContext, incident_brief
+from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.summaries import closed_incident_summary
 from tests.unit.agents.checked_site import REDIS, Site
 
 

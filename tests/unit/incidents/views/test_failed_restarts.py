@@ -1,6 +1,5 @@
 """After an unsuccessful restart, the advice is neither to restart again nor to wait."""
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
     ChangeInitiator,
@@ -14,10 +13,11 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.core.types import ChangeInitiator as Who
-from engine.incidents.views.alarms import escalation_alarms
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import USERS, LinkObservation, StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import USERS, LinkObservation, StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.alarms import escalation_alarms
 from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, ClusterHarness
 
 T = 1_800_000_000_000

@@ -6,8 +6,6 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from engine.assistant.mcp_tools.formatting import format_fleet_state
-from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     Anomaly,
@@ -18,23 +16,25 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.finding_store import FILE_NAME, read_findings
-from engine.incidents.postmortem.listing import row_of, with_finding_text
-from engine.incidents.views import Projection
-from engine.incidents.views.coverage import unavailable_check_rows
-from engine.incidents.views.warnings import active_warnings, warning_rows
-from engine.notify.channel import Notification
-from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import EngineStatusReport, FieldLabel
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.json_payload import body_of
+from engine.observe.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
+from engine.observe.telemetry.samples import USERS
+from engine.outputs.notify.channel import Notification
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.engine_status import EngineStatusReport, FieldLabel
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.json_payload import body_of
+from engine.outputs.summary.findings import as_past, failing_routes
+from engine.outputs.summary.formatting import describe_impact
+from engine.outputs.summary.model import IncidentSummary, UserImpact
+from engine.outputs.summary.traffic_impact import MeasuredTraffic
+from engine.reports.assistant.mcp_tools.formatting import format_fleet_state
+from engine.reports.incidents.finding_store import FILE_NAME, read_findings
+from engine.reports.incidents.postmortem.listing import row_of, with_finding_text
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.coverage import unavailable_check_rows
+from engine.reports.incidents.views.warnings import active_warnings, warning_rows
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import Health, ScreenState
-from engine.summary.findings import as_past, failing_routes
-from engine.summary.formatting import describe_impact
-from engine.summary.model import IncidentSummary, UserImpact
-from engine.summary.traffic_impact import MeasuredTraffic
-from engine.telemetry.samples import USERS
 from tests.cluster_harness import AGENTS, OPERATOR
 from tests.unit.agents.checked_site import DB, PROXY, WEB, WIKI
 from tests.unit.incidents.views.findings_site import (

@@ -2,7 +2,6 @@
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
@@ -16,13 +15,14 @@ from engine.core.types import (
     PlanAssessed,
     ServiceName,
 )
-from engine.incidents.views.alarms import escalation_alarms
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.supervisord.binding import Supervisord
-from engine.notify.engine_status import EscalationAlarm
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.engine_status import EscalationAlarm
+from engine.reports.incidents.views.alarms import escalation_alarms
 from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 
 POSTGRES = ServiceName("postgres")

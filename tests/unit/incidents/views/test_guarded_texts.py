@@ -9,13 +9,13 @@ from engine.consensus.cluster.policy import Rules
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import decode
 from engine.core.types import GuardedAction, Signed, Submission
-from engine.incidents.views.incident import incident_row
-from engine.incidents.views.operation_text import plan_in_words
-from engine.incidents.views.timelines import IncidentTimelines
+from engine.outputs.summary.guarded_phrases import irreversibility_warning
+from engine.outputs.summary.phrases import describe_action
+from engine.reports.incidents.views.incident import incident_row
+from engine.reports.incidents.views.operation_text import plan_in_words
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from engine.stream.commands import DisplayedPlan, Operator
 from engine.stream.state import IncidentRow
-from engine.summary.guarded_phrases import irreversibility_warning
-from engine.summary.phrases import describe_action
 from tests.cluster_harness import (
     AGENTS,
     OPERATOR,

@@ -10,12 +10,12 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.views.situation import troubles
-from engine.incidents.views.trends import impact_service
+from engine.outputs.summary.builder import SummaryContext, build_summary
+from engine.outputs.summary.formatting import describe_losses, headline
+from engine.outputs.summary.model import UserImpact
+from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.trends import impact_service
 from engine.stream.state import TrendRow
-from engine.summary.builder import SummaryContext, build_summary
-from engine.summary.formatting import describe_losses, headline
-from engine.summary.model import UserImpact
 from tests.cluster_harness import AGENTS
 from tests.unit.agents.checked_site import DB, PROXY, WEB, WIKI, Site
 from tests.unit.agents.test_site_outages import fail, server

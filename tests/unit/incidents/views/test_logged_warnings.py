@@ -2,11 +2,11 @@
 
 from pathlib import Path
 
-from engine.checks.model import CheckedObject, FindingSeverity
-from engine.checks.registry import CHECKS
 from engine.consensus.state_machine.cause_status import CauseStatus
-from engine.incidents.postmortem.wording import describe_reason
-from engine.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
+from engine.observe.checks.model import CheckedObject, FindingSeverity
+from engine.observe.checks.registry import CHECKS
+from engine.reports.incidents.postmortem.wording import describe_reason
+from engine.reports.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
 from tests.unit.agents.checked_site import REDIS
 from tests.unit.agents.test_incident_endings import DENIED, OOM, fail, log
 from tests.unit.incidents.views.findings_site import ShownSite

@@ -1,12 +1,12 @@
 """How the UI shows a service on another node."""
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.incidents.views.coverage import with_coverage
-from engine.incidents.views.fleet import service_rows
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import StatusObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views.coverage import with_coverage
+from engine.reports.incidents.views.fleet import service_rows
 from engine.stream.state import Health
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import StatusObservation
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.unit.server.nodes.test_reports import FLEET
 
 

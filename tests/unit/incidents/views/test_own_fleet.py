@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.lifecycle import NOT_RUN_YET, ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
@@ -19,13 +18,11 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.core.types import ChangeInitiator as Who
-from engine.incidents.views import Projection
 from engine.integrations.command.binding import CommandBinding
 from engine.integrations.supervisord.binding import Supervisord
-from engine.stream.service_status import with_service_status
-from engine.stream.state import Health
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import (
+from engine.observe.fleet.manifest import FleetStatus, ServiceStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import (
     USERS,
     AlertObservation,
     HealthCheckResult,
@@ -33,7 +30,10 @@ from engine.telemetry.samples import (
     LinkObservation,
     StatusObservation,
 )
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views import Projection
+from engine.stream.service_status import with_service_status
+from engine.stream.state import Health
 from tests.cluster_harness import AGENTS, ANOMALY, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 
 NOW_MS = 1_800_000_000_000

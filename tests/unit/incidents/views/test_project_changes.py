@@ -5,12 +5,12 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.observer import PartsReading
 from engine.core.types import ChangeKind
-from engine.incidents.views import change_facts
+from engine.observe.changes.observer import PartsReading
+from engine.outputs.summary.change_text import as_one_change, shared_edits, shown_change
+from engine.outputs.summary.what_changed import what_changed
+from engine.reports.incidents.views import change_facts
 from engine.stream.changes import WhatChanged
-from engine.summary.change_text import as_one_change, shared_edits, shown_change
-from engine.summary.what_changed import what_changed
 from tests.example_changes import entry
 from tests.unit.agents.checked_site import BEGAN_MS, DB, PROXY, WEB, WIKI
 from tests.unit.agents.test_container_verdicts import PROJECTS, DockerHost

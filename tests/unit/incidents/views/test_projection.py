@@ -43,13 +43,13 @@ from engine.core.types import (
     SignalKind,
     Vitals,
 )
-from engine.incidents.views import Projection, describe
-from engine.incidents.views.incident import LINGER_MS, LINGER_WITH_OTHERS_MS
-from engine.incidents.views.situation import troubles
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.views import Projection, describe
+from engine.reports.incidents.views.incident import LINGER_MS, LINGER_WITH_OTHERS_MS
+from engine.reports.incidents.views.situation import troubles
 from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.state_delta import apply, diff
 from engine.stream.wire import StateSnapshot, decode_from_server, encode_message
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,

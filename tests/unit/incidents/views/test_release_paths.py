@@ -4,10 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from engine.core.types import ChangeKind, RollBack
-from engine.incidents.views.change_facts import change_details
-from engine.incidents.views.undo_commands import describe_undo
 from engine.integrations.supervisord.binding import Supervisord
-from engine.summary.change_text import shown_change
+from engine.outputs.summary.change_text import shown_change
+from engine.reports.incidents.views.change_facts import change_details
+from engine.reports.incidents.views.undo_commands import describe_undo
 from tests.cluster_harness import GENERATION, PAYMENTS
 from tests.example_changes import entry
 from tests.guarded_examples import REVERT

@@ -5,7 +5,7 @@ import argparse
 import msgspec
 import pytest
 
-from engine.cli.report import format_markdown, format_text, since_ms
+from engine.cli.incident.report import format_markdown, format_text, since_ms
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
@@ -18,18 +18,18 @@ from engine.core.types import (
     OutcomeKind,
     Policy,
 )
-from engine.incidents.state_history import StateHistory, read_process_changes
-from engine.incidents.views.alarms import escalation_alarms
-from engine.incidents.views.report import (
+from engine.integrations.supervisord.binding import Supervisord
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents.state_history import StateHistory, read_process_changes
+from engine.reports.incidents.views.alarms import escalation_alarms
+from engine.reports.incidents.views.report import (
     IncidentReportBuilder,
     ProcessChange,
     actual_outcome,
     tally_plan_accuracy,
 )
-from engine.integrations.supervisord.binding import Supervisord
 from engine.stream.state import Health, ScreenState, ServiceRow
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,

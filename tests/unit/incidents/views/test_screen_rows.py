@@ -7,7 +7,8 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.model import (
+from engine.core.lifecycle import ContainerHealth
+from engine.observe.checks.model import (
     CheckedObject,
     CheckFinding,
     CheckReport,
@@ -16,21 +17,20 @@ from engine.checks.model import (
     HostUsage,
     RequestTotals,
 )
-from engine.core.lifecycle import ContainerHealth
-from engine.incidents import recorded_details
-from engine.incidents.postmortem.reliability import reliability
-from engine.incidents.recorded_details import DetailKind, read_details, write_detail
-from engine.incidents.views.fleet import service_rows
-from engine.incidents.views.gaps import ConfiguredMonitoring, gap_rows
-from engine.incidents.views.hosts import host_rows
-from engine.incidents.views.log_tail import MAX_LINE_CHARS, MAX_LINES, LogTails
-from engine.incidents.views.trends import STEP_MS, STEPS, TrendRecorder
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import ChecksObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.reports.incidents import recorded_details
+from engine.reports.incidents.postmortem.reliability import reliability
+from engine.reports.incidents.recorded_details import DetailKind, read_details, write_detail
+from engine.reports.incidents.views.fleet import service_rows
+from engine.reports.incidents.views.gaps import ConfiguredMonitoring, gap_rows
+from engine.reports.incidents.views.hosts import host_rows
+from engine.reports.incidents.views.log_tail import MAX_LINE_CHARS, MAX_LINES, LogTails
+from engine.reports.incidents.views.trends import STEP_MS, STEPS, TrendRecorder
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import LogQuery
 from engine.stream.state import NO_DATA, Health, LinkRow, NodeRole, NodeRow, ScreenState, ServiceRow
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import ChecksObservation
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.unit.agents.checked_site import DB, FLEET, Site
 
 DAY_MS = 86_400_000

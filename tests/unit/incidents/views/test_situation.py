@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.types import (
     Anomaly,
@@ -23,16 +22,17 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.incidents.views import Projection
-from engine.incidents.views.alarms import freeze_alarms
-from engine.incidents.views.situation import closed_incident_summaries, troubles
 from engine.integrations.supervisord.binding import Supervisord
-from engine.notify.engine_status import NotificationStage, OpenProblem
-from engine.summary.impact import ImpactTracker
-from engine.summary.model import UserImpact
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.samples import LogObservation
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.observe.fleet.manifest import EXTERNAL_CALLER
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.samples import LogObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.notify.engine_status import NotificationStage, OpenProblem
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.model import UserImpact
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.alarms import freeze_alarms
+from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
 from tests.cluster_harness import (
     AGENTS,
     ANOMALY,

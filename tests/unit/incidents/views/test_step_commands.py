@@ -6,10 +6,6 @@ from typing import get_args
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.observer import Part, PartsReading
-from engine.changes.tracker import ChangeTracker
-from engine.checks.fix_readings import CertificateFix, CertificateSource
-from engine.checks.host.cleanup import Category, ListedFile, Listing
 from engine.core.types import (
     ChangeKind,
     EndSession,
@@ -26,17 +22,21 @@ from engine.core.types import (
     SetParameter,
     StopQuery,
 )
-from engine.incidents.views.step_commands import (
+from engine.integrations.docker.binding import Compose
+from engine.integrations.supervisord.binding import Supervisord
+from engine.integrations.systemd.binding import Systemd
+from engine.observe.changes.observer import Part, PartsReading
+from engine.observe.changes.tracker import ChangeTracker
+from engine.observe.checks.fix_readings import CertificateFix, CertificateSource
+from engine.observe.checks.host.cleanup import Category, ListedFile, Listing
+from engine.remediation.user_actions import BindingsWithActions, UserAction
+from engine.reports.incidents.views.step_commands import (
     certificate_command,
     cleanup_command,
     session_command,
     step_command,
 )
-from engine.incidents.views.undo_commands import describe_undo
-from engine.integrations.docker.binding import Compose
-from engine.integrations.supervisord.binding import Supervisord
-from engine.integrations.systemd.binding import Systemd
-from engine.remediation.user_actions import BindingsWithActions, UserAction
+from engine.reports.incidents.views.undo_commands import describe_undo
 from tests.cluster_harness import GENERATION, PAYMENTS
 from tests.guarded_examples import EXAMPLES, FREE_DISK, REVERT, RUN_COMMAND
 from tests.unit.agents.checked_site import DB

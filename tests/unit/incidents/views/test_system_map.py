@@ -8,27 +8,29 @@ import pytest
 from msgspec.structs import replace
 
 from controlroom.window.scene.map_objects import floor_rows
-from engine.checks.model import CheckReport, CollectorStatus
-from engine.cli import doctor_instance, engine_state, status
-from engine.cli.finding import DoctorStatus
+from engine.cli.common import engine_state
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor import instance as doctor_instance
+from engine.cli.status import command as status
 from engine.core.limitation import Limitation
 from engine.core.paths import STATE_HISTORY_FILE_NAME
-from engine.incidents.detail_recorder import DetailRecorder
-from engine.incidents.recorded_details import DetailKind, read_details
-from engine.incidents.state_history import StateHistory, read_state_history
-from engine.incidents.stored_queries import StoredRows
-from engine.incidents.views.log_tail import LogTails
-from engine.incidents.views.status_report import (
+from engine.observe.checks.model import CheckReport, CollectorStatus
+from engine.observe.topology.model import DISCOVERY_SUBJECT
+from engine.outputs.web.overview_page import overview_page
+from engine.reports.incidents.detail_recorder import DetailRecorder
+from engine.reports.incidents.recorded_details import DetailKind, read_details
+from engine.reports.incidents.state_history import StateHistory, read_state_history
+from engine.reports.incidents.stored_queries import StoredRows
+from engine.reports.incidents.views.log_tail import LogTails
+from engine.reports.incidents.views.status_report import (
     FleetStatus,
     fleet_status,
     status_lines,
     status_object,
 )
-from engine.incidents.views.system_map import MapView
+from engine.reports.incidents.views.system_map import MapView
 from engine.stream.state import Health, MuteRow
 from engine.stream.state_delta import diff
-from engine.topology.model import DISCOVERY_SUBJECT
-from engine.web.overview_page import overview_page
 from tests.mapped_fleet import BANK, NOW_MS, report, shown
 from tests.unit.agents.checked_site import FLEET
 

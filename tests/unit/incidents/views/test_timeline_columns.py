@@ -4,7 +4,7 @@ import msgspec
 
 from engine.consensus.ledger.replay import Replay
 from engine.core.types import ExternalNoteAdded
-from engine.incidents.views.timelines import IncidentTimelines
+from engine.reports.incidents.views.timelines import IncidentTimelines
 from tests.cluster_harness import CHECKOUT, OPERATOR, ClusterHarness
 from tests.laws.test_snapshots import entries_of
 

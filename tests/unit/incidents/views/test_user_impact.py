@@ -3,12 +3,12 @@
 from msgspec.structs import replace
 
 from controlroom.shared.user_health import user_facing_health
-from engine.checks.model import CheckReport, CollectorStatus
 from engine.core.limitation import Limitation
-from engine.incidents.views import Projection
-from engine.incidents.views.brief_writer import BriefWriter
-from engine.incidents.views.coverage import unavailable_check_rows
-from engine.incidents.views.summaries import open_incident_summary
+from engine.observe.checks.model import CheckReport, CollectorStatus
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.brief_writer import BriefWriter
+from engine.reports.incidents.views.coverage import unavailable_check_rows
+from engine.reports.incidents.views.summaries import open_incident_summary
 from engine.stream.state import Health, ScreenState, TrendRow
 from tests.unit.agents.checked_site import DISK, PROXY, Site
 

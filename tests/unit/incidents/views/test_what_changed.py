@@ -9,10 +9,6 @@ import pytest
 from msgspec.structs import replace
 
 from controlroom.shared.command_rules import describe_plan
-from engine.assistant.mcp_tools.formatting import format_fleet_state
-from engine.changes.machine.subjects import HOST
-from engine.changes.model import Change, JudgedChange
-from engine.changes.observer import ChangeOwner
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
     ChangeInitiator,
@@ -26,39 +22,24 @@ from engine.core.types import (
     ServiceChangeObserved,
     StepFailureExplained,
 )
-from engine.incidents.change_history import FILE_NAME, with_current_entries
-from engine.incidents.postmortem.blocks import Code
-from engine.incidents.postmortem.change_blocks import change_blocks, undo_items
-from engine.incidents.state_history import StateHistory, read_incident_details
-from engine.incidents.views import Projection
-from engine.incidents.views.brief_writer import BriefWriter
-from engine.incidents.views.change_facts import (
-    change_facts,
-    change_warnings,
-    undo_step,
-    with_changes,
-)
-from engine.incidents.views.situation import troubles
-from engine.incidents.views.summaries import closed_incident_summaries
-from engine.incidents.views.undo_plans import describe_undo_plan
-from engine.incidents.views.undo_progress import UndoStage, undo_progress
-from engine.notify.channel import Notification
-from engine.notify.channels.slack import _format_field_value
-from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import (
+from engine.observe.changes.machine.subjects import HOST
+from engine.observe.changes.model import Change, JudgedChange
+from engine.observe.changes.observer import ChangeOwner
+from engine.outputs.notify.channel import Notification
+from engine.outputs.notify.channels.slack import _format_field_value
+from engine.outputs.notify.delivery import DeliveryAction
+from engine.outputs.notify.engine_status import (
     EngineStatusReport,
     FieldLabel,
     NotificationField,
     NotificationStage,
     OpenProblem,
 )
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.json_payload import body_of
-from engine.notify.message import lines_of, text_lines
-from engine.remediation.actuator.authorization import PLAN_EXPIRED
-from engine.stream.changes import ChangeHistory
-from engine.summary.actions import actions_taken
-from engine.summary.change_text import (
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.json_payload import body_of
+from engine.outputs.notify.message import lines_of, text_lines
+from engine.outputs.summary.actions import actions_taken
+from engine.outputs.summary.change_text import (
     MAX_EXCERPT_LINES,
     diff_excerpt,
     for_llm,
@@ -66,9 +47,28 @@ from engine.summary.change_text import (
     shown_change,
     with_reversals,
 )
-from engine.summary.impact import ImpactTracker
-from engine.summary.model import IncidentAction
-from engine.summary.what_changed import what_changed
+from engine.outputs.summary.impact import ImpactTracker
+from engine.outputs.summary.model import IncidentAction
+from engine.outputs.summary.what_changed import what_changed
+from engine.remediation.actuator.authorization import PLAN_EXPIRED
+from engine.reports.assistant.mcp_tools.formatting import format_fleet_state
+from engine.reports.incidents.change_history import FILE_NAME, with_current_entries
+from engine.reports.incidents.postmortem.blocks import Code
+from engine.reports.incidents.postmortem.change_blocks import change_blocks, undo_items
+from engine.reports.incidents.state_history import StateHistory, read_incident_details
+from engine.reports.incidents.views import Projection
+from engine.reports.incidents.views.brief_writer import BriefWriter
+from engine.reports.incidents.views.change_facts import (
+    change_facts,
+    change_warnings,
+    undo_step,
+    with_changes,
+)
+from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.summaries import closed_incident_summaries
+from engine.reports.incidents.views.undo_plans import describe_undo_plan
+from engine.reports.incidents.views.undo_progress import UndoStage, undo_progress
+from engine.stream.changes import ChangeHistory
 from tests.cluster_harness import ACTUATOR, AGENTS, restart
 from tests.console_text import incident_text
 from tests.example_changes import DIFF, HEALTHY, ROUTE, UNHEALTHY, entry, store

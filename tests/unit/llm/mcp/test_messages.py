@@ -12,16 +12,11 @@ from aiohttp.test_utils import TestServer
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.assistant.mcp_tools.backend import LedgerToolBackend
-from engine.assistant.mcp_tools.definitions import read, resources, tools
-from engine.assistant.mcp_tools.formatting import suggested_commands
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import Policy
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.state_history import StateHistory
 from engine.llm.mcp import messages
 from engine.llm.mcp.external_tools import call_configured_tools
 from engine.llm.mcp.server import McpServer
@@ -32,6 +27,11 @@ from engine.llm.mcp.settings import (
     validate_arguments,
 )
 from engine.llm.mcp.tool_results import MAX_CHARACTERS, MAX_LINES, parse_tool_result
+from engine.reports.assistant.mcp_tools.backend import LedgerToolBackend
+from engine.reports.assistant.mcp_tools.definitions import read, resources, tools
+from engine.reports.assistant.mcp_tools.formatting import suggested_commands
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.state_history import StateHistory
 from engine.stream.state import Health, ScreenState, ServiceRow
 from main import main
 from tests.cluster_harness import AGENTS, SHOP, ClusterHarness, restart

@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
-from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.core.types import FaultKind
-from engine.summary.formatting import headline, short_headline
-from engine.summary.model import (
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.observe.fleet.manifest import EXTERNAL_CALLER
+from engine.outputs.summary.formatting import headline, short_headline
+from engine.outputs.summary.model import (
     AnomalyTexts,
     IncidentSummary,
     PrecedingChange,

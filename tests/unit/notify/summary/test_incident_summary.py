@@ -4,10 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.agents.detect.sources import sources_of
-from engine.assistant.ask.briefing import build_llm_request
-from engine.assistant.ask.builtin_answer import AnswerFacts
-from engine.assistant.ask.question import ParsedQuestion
+from engine.agents.planning.detect.sources import sources_of
 from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import (
     Anomaly,
@@ -35,15 +32,16 @@ from engine.core.types import (
     SymptomSourcesCited,
     SymptomSourcesCleared,
 )
-from engine.incidents.postmortem.history import IncidentHistory
-from engine.incidents.state_history import StateHistory
-from engine.incidents.views.situation import closed_incident_summaries, troubles
 from engine.llm.request import LlmTask
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.grouping import NotificationGrouper
-from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SloRow
-from engine.summary.builder import SummaryContext, build_summary
-from engine.summary.formatting import (
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.known_causes import CAUSES, cause_in
+from engine.observe.telemetry.samples import AlertObservation, LogObservation
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.templates import mask_variables
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.summary.builder import SummaryContext, build_summary
+from engine.outputs.summary.formatting import (
     capitalize_first,
     describe_actions,
     describe_alerts,
@@ -51,14 +49,16 @@ from engine.summary.formatting import (
     format_user_share,
     headline,
 )
-from engine.summary.impact import ImpactMeter, ImpactTracker
-from engine.summary.model import ExternalAlert, IncidentSummary, ResponderNote, UserImpact
-from engine.summary.phrases import CAUSE_PHRASES, describe_action
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.known_causes import CAUSES, cause_in
-from engine.telemetry.samples import AlertObservation, LogObservation
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.telemetry.templates import mask_variables
+from engine.outputs.summary.impact import ImpactMeter, ImpactTracker
+from engine.outputs.summary.model import ExternalAlert, IncidentSummary, ResponderNote, UserImpact
+from engine.outputs.summary.phrases import CAUSE_PHRASES, describe_action
+from engine.reports.assistant.ask.briefing import build_llm_request
+from engine.reports.assistant.ask.builtin_answer import AnswerFacts
+from engine.reports.assistant.ask.question import ParsedQuestion
+from engine.reports.incidents.postmortem.history import IncidentHistory
+from engine.reports.incidents.state_history import StateHistory
+from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
+from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SloRow
 from tests.cluster_harness import (
     ACTUATOR,
     AGENTS,

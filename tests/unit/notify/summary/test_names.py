@@ -2,11 +2,11 @@
 
 import pytest
 
-from engine.cli.fleet import format_fleet
+from engine.cli.fleet.command import format_fleet
+from engine.outputs.summary.names import command_name, labelled_finding, with_node
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.service_names import line_texts, row_named
 from engine.stream.state import Health, MapLine, ScreenState, ServiceRow
-from engine.summary.names import command_name, labelled_finding, with_node
 from tests.unit.consensus.cluster.test_instances import entry, fleet
 
 FLEET = fleet(

@@ -14,17 +14,17 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.fix_readings import ClientBlock
-from engine.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
-from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.checks.traffic.saturation import SATURATION
-from engine.checks.traffic.settings import TrafficConfig
-from engine.checks.traffic.streams import AccessLogStream
 from engine.consensus.cluster.generic_actions import block_action
 from engine.core.clock import SystemClock
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.fix_readings import ClientBlock
+from engine.observe.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
+from engine.observe.checks.traffic.collectors import TrafficCollector, TrafficInputs
+from engine.observe.checks.traffic.saturation import SATURATION
+from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.checks.traffic.streams import AccessLogStream
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions import block_client
 from engine.remediation.actions.action_log import ActionLog
 from engine.remediation.actions.block_client import MAX_BLOCKS_PER_HOUR, BlockClientHandler

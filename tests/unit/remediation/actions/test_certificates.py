@@ -11,18 +11,18 @@ from pathlib import Path
 import pytest
 from cryptography.hazmat.primitives import serialization
 
-from engine.changes.observer import Part
-from engine.changes.service_files import service_files
-from engine.checks.collector import CheckContext, ServiceFiles, ServiceTarget
-from engine.checks.fix_readings import CertificateSource
-from engine.checks.synthetic.certificates import TlsEndpoint
-from engine.checks.synthetic.read import certificate_files, tls
-from engine.checks.synthetic.read.certificates import CertificateCollector
 from engine.core.clock import SystemClock
 from engine.core.types import ChangeKind, InstanceId, ReloadService, RenewCertificate
 from engine.integrations.supervisord.binding import Supervisord
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.observer import Part
+from engine.observe.changes.service_files import service_files
+from engine.observe.checks.collector import CheckContext, ServiceFiles, ServiceTarget
+from engine.observe.checks.fix_readings import CertificateSource
+from engine.observe.checks.synthetic.certificates import TlsEndpoint
+from engine.observe.checks.synthetic.read import certificate_files, tls
+from engine.observe.checks.synthetic.read.certificates import CertificateCollector
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.certificates import (
     CertificateAccess,
     FreshReading,

@@ -13,17 +13,17 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.host.cleanup import is_rotated_log
-from engine.checks.host.disks import Filesystem, Mount
-from engine.checks.host.read import expendable, safe_files
-from engine.checks.host.read.disks import DiskCollector
-from engine.checks.host.read.expendable import AllowList, CleanupFinder
-from engine.checks.settings import ChecksConfig
 from engine.core.clock import SystemClock
 from engine.core.types import FreeDiskSpace, ObjectRef
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.host.cleanup import is_rotated_log
+from engine.observe.checks.host.disks import Filesystem, Mount
+from engine.observe.checks.host.read import expendable, safe_files
+from engine.observe.checks.host.read.disks import DiskCollector
+from engine.observe.checks.host.read.expendable import AllowList, CleanupFinder
+from engine.observe.checks.settings import ChecksConfig
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.disk_space import FreeDiskSpaceHandler
 
 KIB = 1_024

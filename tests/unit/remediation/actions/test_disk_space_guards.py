@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from engine.checks.host.read import safe_files
+from engine.observe.checks.host.read import safe_files
 from tests.unit.remediation.actions.test_disk_space import KIB, disk, perform, rotated, write
 
 __all__ = ["disk"]

@@ -9,12 +9,12 @@ from tempfile import TemporaryDirectory
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
 from engine.integrations.haproxy import drain as haproxy_drain
 from engine.integrations.haproxy.collectors import COLLECTORS
 from engine.integrations.haproxy.runtime import admin_socket, read_servers, send_command
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.drain_instance import BalancerDrainHandler
 from tests.programs import installed
 from tests.replayed import replayed

@@ -8,12 +8,12 @@ from tempfile import TemporaryDirectory
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.traffic_readings import ProxyServer
 from engine.consensus.cluster.generic_actions import drain_action
 from engine.core.types import GenericAction, InstanceId, ServiceName
 from engine.integrations.haproxy.drain import DrainInstanceHandler
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.traffic_readings import ProxyServer
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 
 READY, DRAINED, DOWN = "2 0", "2 8", "0 0"
 HEADER = "1\n# be_name srv_name srv_addr srv_op_state srv_admin_state srv_uweight srv_port\n"

@@ -10,14 +10,14 @@ from contextlib import asynccontextmanager, closing, suppress
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.observer import Part
-from engine.changes.read.files import FileReader
-from engine.changes.read.host.processes import only_serves_files, read_process
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import ChangeKind, Digest, OutcomeKind, RevertChange, ServiceName
-from engine.host.processes import process_tree
 from engine.integrations.supervisord.binding import Supervisord
+from engine.observe.changes.observer import Part
+from engine.observe.changes.read.files import FileReader
+from engine.observe.changes.read.host.processes import only_serves_files, read_process
+from engine.observe.host.processes import process_tree
 from engine.remediation.actions import revert_change
 from engine.remediation.actions.revert_change import RevertChangeHandler
 from engine.remediation.actuator.guarded_executor import GuardedExecutor

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli.doctor_settings import examine_settings
-from engine.cli.join_client import services_in_file
+from engine.cli.doctor.settings import examine_settings
+from engine.cli.node.join_client import services_in_file
 from engine.config.loader import prepare, read_settings, with_bindings
 from engine.consensus.cluster.fleet_changes import (
     differences,
@@ -16,12 +16,12 @@ from engine.consensus.cluster.fleet_changes import (
     with_node_actions,
 )
 from engine.consensus.cluster.fleet_edits import apply_edits, edits_between
-from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.paths import DataPaths
 from engine.core.types import OutcomeKind, Policy, RiskLevel, RunCommand, ServiceName
+from engine.observe.fleet.manifest import read_manifest
 from engine.remediation.actions.run_command import RunCommandHandler
 from engine.server.actuator.executors import open_executor
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.core.types import ServiceName
+from engine.observe.fleet.manifest import ReportedFleetStatus, ServiceStatus
 from engine.remediation.actuator import connection_monitor
 from engine.remediation.actuator.connection_monitor import ConnectionMonitor
 

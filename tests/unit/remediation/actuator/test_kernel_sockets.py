@@ -13,16 +13,16 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.core.types import ServiceName
-from engine.remediation.actuator import connection_monitor, kernel_sockets
-from engine.remediation.actuator.kernel_sockets import TcpSocketInfo
-from engine.telemetry.waiting_connections import (
+from engine.observe.fleet.manifest import ReportedFleetStatus, ServiceStatus
+from engine.observe.telemetry.waiting_connections import (
     INTERVAL_MS,
     MAX_INTERVALS,
     MIN_INTERVALS,
     WaitingConnections,
 )
+from engine.remediation.actuator import connection_monitor, kernel_sockets
+from engine.remediation.actuator.kernel_sockets import TcpSocketInfo
 
 WAITED_MS = 20
 

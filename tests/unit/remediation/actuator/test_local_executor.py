@@ -13,13 +13,13 @@ import pytest
 import pytest_asyncio
 from structlog.testing import capture_logs
 
-from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import InstanceId, OutcomeKind, RestartService, ServiceName
 from engine.integrations.command.binding import CommandBinding
 from engine.integrations.supervisord.binding import Supervisord
+from engine.observe.fleet.manifest import ServiceStatus
 from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.resources.executor_store import ExecutorStore, StartedActionRecord
 from engine.remediation.resources.reader import ServiceStateReader

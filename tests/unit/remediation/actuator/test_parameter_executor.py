@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import (
@@ -18,7 +17,8 @@ from engine.core.types import (
     SetParameter,
 )
 from engine.integrations.command.binding import CommandBinding
-from engine.platforms.custom_parameters import CustomParameter
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.platforms.custom_parameters import CustomParameter
 from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.actuator.parameter_executor import ParameterExecutor
 from engine.remediation.resources.bindings import LocalBinding, describe_adjustment

@@ -5,20 +5,20 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ReportedFleetStatus, ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.process.scheduler import current_scheduler
 from engine.core.types import ServiceName
 from engine.integrations.command.binding import CommandBinding
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.fleet.manifest import FleetStatus, ReportedFleetStatus, ServiceStatus
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.telemetry.adapters.local_status import LocalStatus
+from engine.observe.telemetry.samples import MissedScrape, Observation, StatusObservation
+from engine.observe.telemetry.source_register import SourceRegister
 from engine.remediation.actuator import status_socket
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
-from engine.telemetry.adapters.local_status import LocalStatus
-from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
-from engine.telemetry.source_register import SourceRegister
 from tests.single_reads import fetch_status
 from tests.until import until
 

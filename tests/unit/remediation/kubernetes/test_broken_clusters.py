@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from engine.consensus.cluster.findings import (
+from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
+from engine.integrations.kubernetes.diagnosis.objects import parse_objects
+from engine.integrations.kubernetes.diagnosis.state import unix_ms
+from engine.observe.fleet.findings import (
     OrchestratorFinding,
     OrchestratorFindingKind,
     remedy_for_finding,
 )
-from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
-from engine.integrations.kubernetes.diagnosis.objects import parse_objects
-from engine.integrations.kubernetes.diagnosis.state import unix_ms
 from tests.broken_clusters.snapshots import HERE, Snapshot, read
 from tests.reported_clusters.objects import Report
 from tests.unit.remediation.kubernetes.test_reported_clusters import as_read, first_named

@@ -5,9 +5,6 @@ import copy
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.diffs import masked_diff
-from engine.changes.observer import ChangeOwner
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.core.redaction import redact_configuration
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.changes import gitops, helm_releases
@@ -22,6 +19,9 @@ from engine.integrations.kubernetes.owners import (
     owner_from_metadata,
     remedy_for_workload,
 )
+from engine.observe.changes.diffs import masked_diff
+from engine.observe.changes.observer import ChangeOwner
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
 from tests.fleet.cluster import container, workload
 from tests.gitops_objects import (
     ARGO_MARKS,

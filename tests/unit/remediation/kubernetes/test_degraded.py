@@ -5,11 +5,11 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.core.types import MAX_TEXT
 from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
 from engine.integrations.kubernetes.diagnosis.history import FindingHistory
 from engine.integrations.kubernetes.diagnosis.objects import parse_objects
+from engine.observe.fleet.findings import OrchestratorFinding, OrchestratorFindingKind
 from tests.reported_clusters.objects import (
     LATER,
     MADE,

@@ -6,7 +6,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import (
+from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
+from engine.integrations.kubernetes.diagnosis.objects import MAX_OBJECTS, parse_objects
+from engine.migrations.finding_phrases import FORMER_FINDING_PHRASES
+from engine.observe.fleet.findings import (
     FINDING_EXPLANATIONS,
     OrchestratorFinding,
     OrchestratorFindingKind,
@@ -14,9 +17,6 @@ from engine.consensus.cluster.findings import (
     in_current_wording,
     remedy_for_finding,
 )
-from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
-from engine.integrations.kubernetes.diagnosis.objects import MAX_OBJECTS, parse_objects
-from engine.migrations.finding_phrases import FORMER_FINDING_PHRASES
 from tests.reported_clusters.objects import (
     LATER,
     claim,

@@ -5,10 +5,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from engine.analysis.diagnosis.calls import DependencyGraph, symptoms_by_service
-from engine.analysis.diagnosis.evidence import EvidenceKind
-from engine.analysis.diagnosis.facts import ServiceFacts, fact_reasons
-from engine.analysis.diagnosis.ranking import rank_suspects
+from engine.agents.analysis.diagnosis.calls import DependencyGraph, symptoms_by_service
+from engine.agents.analysis.diagnosis.evidence import EvidenceKind
+from engine.agents.analysis.diagnosis.facts import ServiceFacts, fact_reasons
+from engine.agents.analysis.diagnosis.ranking import rank_suspects
 from engine.integrations.kubernetes.diagnosis.findings import diagnose_namespace
 from engine.integrations.kubernetes.diagnosis.objects import parse_objects
 from engine.integrations.kubernetes.read import CONTEXT_QUERIES

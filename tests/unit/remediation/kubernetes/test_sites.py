@@ -7,15 +7,15 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 from msgspec.structs import replace
 
-from engine.checks.collector import CheckContext, ServiceTarget
-from engine.checks.model import FindingSeverity
-from engine.checks.sites.collectors import SiteCollector
 from engine.integrations.kubernetes.diagnosis.objects import parse_objects
 from engine.integrations.kubernetes.diagnosis.sites import namespace_map, with_namespaces
-from engine.topology.health import Availability
-from engine.topology.model import Host, Service, SystemMap
-from engine.topology.proxy.model import Address
-from engine.topology.tree import tree_lines, tree_of
+from engine.observe.checks.collector import CheckContext, ServiceTarget
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.checks.sites.collectors import SiteCollector
+from engine.observe.topology.health import Availability
+from engine.observe.topology.model import Host, Service, SystemMap
+from engine.observe.topology.proxy.model import Address
+from engine.observe.topology.tree import tree_lines, tree_of
 
 LISTED = frozenset({"Ingress", "Service", "Pod"})
 MONITORED = ("web", "api")

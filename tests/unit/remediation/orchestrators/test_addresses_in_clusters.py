@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from engine.integrations.kubernetes.inventory import services
-from engine.platforms.discovered import ExposureKind
-from engine.platforms.discovery_options import KubeContext
+from engine.observe.platforms.discovered import ExposureKind
+from engine.observe.platforms.discovery_options import KubeContext
 
 CONTEXT = KubeContext("prod", "shop", "k8s.example.com", "me")
 Thing = dict[str, Any]

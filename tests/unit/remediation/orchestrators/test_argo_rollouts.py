@@ -5,7 +5,7 @@ from typing import Any
 
 from engine.core.types import InstanceId, RestartService, ServiceName
 from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.kubernetes.rights import role_for
+from engine.integrations.kubernetes.permissions import role_for
 from engine.integrations.kubernetes.rollouts import (
     Rollout,
     state_from_kubernetes,

@@ -15,7 +15,7 @@ from engine.integrations.kubernetes.inventory import (
 )
 from engine.integrations.kubernetes.login import explain_kubectl_error
 from engine.integrations.kubernetes.settings import config_maps_in
-from engine.platforms.discovery_options import KubeContext
+from engine.observe.platforms.discovery_options import KubeContext
 from engine.remediation.resources.bindings import describe_action
 from engine.remediation.resources.validation import read_resources
 

@@ -12,8 +12,8 @@ from engine.integrations.docker import releases
 from engine.integrations.docker.binding import Compose
 from engine.integrations.docker.hashes import hashes_of
 from engine.integrations.docker.pins import changed_containers
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from tests.unit.remediation.resources.test_compose_pins import of_service
 
 SERVICE: dict[str, Any] = {

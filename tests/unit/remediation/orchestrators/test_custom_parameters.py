@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 
 from engine.config.loader import EngineSettings, binding_digests, read_settings
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.codec import Malformed, encode
 from engine.core.types import (
     FaultKind,
@@ -16,13 +15,13 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
-from engine.incidents.views.commands import describe_plan_commands
 from engine.integrations.command.binding import CommandBinding
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.systemd.binding import Systemd
-from engine.platforms.custom_parameters import (
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.platforms.custom_parameters import (
     CustomParameter,
     parameter_state,
     parse_parameter_output,
@@ -31,6 +30,7 @@ from engine.platforms.custom_parameters import (
 from engine.remediation.resources.bindings import LocalBinding
 from engine.remediation.resources.instances import KnownInstance, instance_id_of
 from engine.remediation.resources.validation import read_resources
+from engine.reports.incidents.views.commands import describe_plan_commands
 
 ORDERS = ServiceName("orders")
 READ, TURN = ("/bin/cat", "/run/admitted"), ("/bin/cp", "/etc/{value}", "/run/admitted")

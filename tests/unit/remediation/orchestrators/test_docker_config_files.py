@@ -4,9 +4,6 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
-from engine.changes.diffs import masked_diff
-from engine.changes.read.files import FileReader
-from engine.changes.undo_risks import undo_risks
 from engine.core.redaction import redact_configuration
 from engine.integrations.docker.config_rules import BindMount, bind_mounts
 from engine.integrations.docker.mounted_files import MountedFiles
@@ -14,6 +11,9 @@ from engine.integrations.docker.parts import parts_of
 from engine.integrations.docker.source_lines import lines_setting
 from engine.integrations.docker.spec import ContainerSpec, Definition
 from engine.integrations.docker.validators import validation_command
+from engine.observe.changes.diffs import masked_diff
+from engine.observe.changes.read.files import FileReader
+from engine.observe.changes.undo_risks import undo_risks
 
 
 @pytest.mark.parametrize(

@@ -14,12 +14,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.consensus.cluster.findings import OrchestratorFindingKind, remedy_for_finding
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS, ActionHold
 from engine.core.types import OutcomeKind, RestartService, ServiceName
-from engine.host.halted import is_halted
 from engine.integrations.docker.binding import Compose
 from engine.integrations.docker.change import restart
 from engine.integrations.docker.inventory import services
@@ -31,10 +29,12 @@ from engine.integrations.docker.state import (
     ContainerExit,
     DockerContainer,
 )
-from engine.platforms.action_context import ActionContext
-from engine.platforms.discovered import kind_of
-from engine.platforms.observed_state import ObservedState
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.fleet.findings import OrchestratorFindingKind, remedy_for_finding
+from engine.observe.host.halted import is_halted
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.discovered import kind_of
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader

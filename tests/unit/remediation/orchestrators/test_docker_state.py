@@ -20,8 +20,8 @@ from engine.integrations.docker.state import (
     state_from_docker,
     unix_ms,
 )
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.status_parsing import is_release
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.status_parsing import is_release
 
 ID, IMAGE = "c1ac06db082a" + "0" * 52, "sha256:7018b2cd240c" + "0" * 52
 STARTED = "2026-12-20T12:44:39.648639659Z"

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from engine.platforms import event_stream
-from engine.platforms.event_stream import EventStream
+from engine.observe.platforms import event_stream
+from engine.observe.platforms.event_stream import EventStream
 from tests.fast_clock import FastClock
 from tests.until import until
 

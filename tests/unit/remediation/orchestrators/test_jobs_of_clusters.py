@@ -16,9 +16,9 @@ from engine.core.types import ChangeInitiator as Who
 from engine.core.types import InstanceId, RestartService, ServiceChangeKind, ServiceName
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.jobs import parse_job_states
+from engine.integrations.kubernetes.permissions import role_for
 from engine.integrations.kubernetes.read import source
-from engine.integrations.kubernetes.rights import role_for
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 from engine.remediation.resources.bindings import describe_action, knows_releases
 
 NIGHTLY = Kubernetes("", "shop", "nightly", kind="CronJob")

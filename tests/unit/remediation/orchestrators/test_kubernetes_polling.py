@@ -11,13 +11,13 @@ from typing import Any
 import pytest
 import structlog
 
-from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.core.lifecycle import OrchestratorPhase
 from engine.integrations.kubernetes import read as kubernetes
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.read import WorkloadReader
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
-from engine.platforms.tools import CompletedTool
+from engine.observe.fleet.findings import OrchestratorFinding
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.tools import CompletedTool
 
 
 async def test_related_objects_are_read_when_something_fails_and_then_once_a_minute(

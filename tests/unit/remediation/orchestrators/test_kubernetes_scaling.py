@@ -3,7 +3,6 @@
 import msgspec
 import pytest
 
-from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import RuntimeParameterKind, ServiceName, SetParameter
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.kubernetes.diagnosis.state import Deployment, Metadata, Spec
@@ -14,7 +13,8 @@ from engine.integrations.kubernetes.scaling import (
     objection_to_scaling,
     scaling_patch,
 )
-from engine.platforms.custom_parameters import replicas_parameter
+from engine.observe.fleet.runtime_parameters import RuntimeParameter
+from engine.observe.platforms.custom_parameters import replicas_parameter
 
 ORDERS = Kubernetes("prod", "shop", "orders", most_replicas=4)
 HPA = """{"items": [{"kind": "HorizontalPodAutoscaler", "metadata": {"name": "by-load"}, "spec":

@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.host.procfs import read_oom_kills
-from engine.platforms.observed_state import ObservedState
-from engine.platforms.oom_kills import OomKillMatcher
+from engine.observe.host.procfs import read_oom_kills
+from engine.observe.platforms.observed_state import ObservedState
+from engine.observe.platforms.oom_kills import OomKillMatcher
 
 UP, DEAD = ObservedState(True, "1"), ObservedState(False, exit="signal 9")
 RESTARTED = ObservedState(True, "2", last_exit="signal 9")

@@ -17,8 +17,8 @@ from engine.integrations.docker.state import parse_containers
 from engine.integrations.kubernetes.diagnosis.objects import parse_objects
 from engine.integrations.kubernetes.rollouts import workloads_in
 from engine.integrations.supervisord.client import MAX_ANSWER_BYTES, parse_rpc_response
-from engine.platforms import tools
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import StateUnavailableError
 from tests.parser_limits import assert_held_at_its_limit
 
 

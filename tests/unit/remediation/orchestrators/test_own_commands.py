@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from engine.host.command_safety import objection_to
 from engine.integrations.command.binding import CommandBinding, CommandTimeouts
 from engine.integrations.command.read import look
-from engine.platforms import user_commands
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.user_commands import (
+from engine.observe.host.command_safety import objection_to
+from engine.observe.platforms import user_commands
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.user_commands import (
     MAX_OUTPUT_BYTES,
     CommandTimeoutError,
     change,

@@ -22,9 +22,9 @@ from engine.integrations.pm2.state import (
     application_state,
     count_restarts,
 )
-from engine.platforms.accounts import user_name
-from engine.platforms.action_context import ActionContext
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.platforms.accounts import user_name
+from engine.observe.platforms.action_context import ActionContext
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.server.discovery.host_definitions import is_undefined, read_definition
 from tests.programs import require
 from tests.replayed import record, replayed

@@ -9,9 +9,9 @@ import pytest
 
 from engine.core.integrations import Role, integrations, integrations_with
 from engine.integrations.command.binding import CommandBinding
-from engine.platforms import registry
-from engine.platforms.base_binding import OrchestratorBinding
-from engine.platforms.registry import ORCHESTRATORS, PARTS
+from engine.observe.platforms import registry
+from engine.observe.platforms.base_binding import OrchestratorBinding
+from engine.observe.platforms.registry import ORCHESTRATORS, PARTS
 from engine.remediation.resources.bindings import LocalBinding
 
 BINDINGS = [it for it in get_args(LocalBinding) if it is not CommandBinding]

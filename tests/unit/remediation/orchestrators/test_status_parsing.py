@@ -9,8 +9,8 @@ from engine.integrations.supervisord.state import (
     previous_exit,
     state_from_supervisord,
 )
-from engine.platforms.observed_state import StateUnavailableError
-from engine.platforms.status_parsing import (
+from engine.observe.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.status_parsing import (
     pid_in,
     release_in,
     state_from_command,

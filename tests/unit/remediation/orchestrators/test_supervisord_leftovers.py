@@ -9,7 +9,7 @@ from engine.integrations.supervisord.leftovers import (
     _prune_instances,
     find_leftovers,
 )
-from engine.platforms.action_context import PastInstance
+from engine.observe.platforms.action_context import PastInstance
 
 ENDED = PastInstance(pid=100, seen_ms=5_000)
 WORKER, CHILD = LocalProcess(101, 100, 1_000), LocalProcess(102, 100, 9_000)

@@ -4,7 +4,7 @@ import pytest
 
 from engine.core.lifecycle import NOT_RUN_YET, ON_DEMAND, OrchestratorPhase
 from engine.integrations.systemd.state import state_from_systemd
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 
 EXITED = {
     "Type": "notify",

@@ -9,7 +9,7 @@ from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase
 from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.read import UnitReader
 from engine.integrations.systemd.state import FAILED_MESSAGE_ID
-from engine.platforms import tools
+from engine.observe.platforms import tools
 
 LIMIT = {"INVOCATION_ID": "a", "MESSAGE": "api: Service reached runtime time limit. Stopping."}
 HUNG = {"INVOCATION_ID": "b", "MESSAGE": "api: start operation timed out. Terminating."}

@@ -11,7 +11,7 @@ from engine.integrations.systemd.state import (
     state_from_systemd,
     units_in,
 )
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
 
 BOOTED_MS = 1_000_000
 RUNS = """MainPID=106

@@ -7,7 +7,7 @@ from engine.integrations.systemd.binding import Systemd
 from engine.integrations.systemd.inventory import select_units
 from engine.integrations.systemd.packages import package_of
 from engine.integrations.systemd.selection import Package, UnitFacts
-from engine.platforms.discovered import SocketUse
+from engine.observe.platforms.discovered import SocketUse
 
 TCP, NONE = SocketUse(ports=(25,)), SocketUse()
 APP, TOOL = Package("a", "mail", "optional"), Package("t", "admin", "optional")

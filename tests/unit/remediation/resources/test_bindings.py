@@ -13,7 +13,7 @@ from engine.core.types import (
 )
 from engine.integrations.command.binding import CommandBinding
 from engine.integrations.supervisord.binding import Supervisord
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 from engine.remediation.resources.bindings import Binding, describe_action
 from engine.remediation.resources.instances import KnownInstance, instance_id_of, track_instance
 

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from engine.core.lifecycle import OrchestratorPhase
 from engine.core.types import ChangeInitiator as Who
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 from engine.remediation.resources.crash_loops import (
     CrashLoopState,
     track_crash_loop,

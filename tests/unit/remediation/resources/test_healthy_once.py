@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from engine.telemetry.healthy_once import MAX_ADDRESSES, HealthyOnceUrls
+from engine.observe.telemetry.healthy_once import MAX_ADDRESSES, HealthyOnceUrls
 
 PAGE = "http://127.0.0.1/?key=hunter2"
 

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from engine.core.types import RuntimeParameterKind
-from engine.platforms.custom_parameters import CustomParameter
-from engine.platforms.observed_state import StateUnavailableError
+from engine.observe.platforms.custom_parameters import CustomParameter
+from engine.observe.platforms.observed_state import StateUnavailableError
 from engine.remediation.resources.parameter_reader import read_parameter
 
 

@@ -7,10 +7,10 @@ import yaml
 
 from engine.integrations.docker.binding import Compose, Docker
 from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.kubernetes.rights import role, role_for
+from engine.integrations.kubernetes.permissions import role, role_for
 from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.systemd.binding import Systemd
-from engine.integrations.systemd.rights import polkit_rule, sudoers_line
+from engine.integrations.systemd.permissions import polkit_rule, sudoers_line
 from engine.remediation.resources.permissions import (
     required_permissions,
 )

@@ -15,7 +15,7 @@ from engine.core.lifecycle import (
 )
 from engine.core.types import ChangeInitiator as Who
 from engine.core.types import ServiceChangeKind as What
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 
 T = 1_000_000
 UP = ObservedState(True, "1", 1, T, "1.0")

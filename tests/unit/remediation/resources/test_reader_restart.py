@@ -7,7 +7,7 @@ import pytest
 from engine.core.clock import SystemClock
 from engine.core.types import ChangeInitiator as Who
 from engine.integrations.command.binding import CommandBinding
-from engine.platforms.observed_state import ObservedState
+from engine.observe.platforms.observed_state import ObservedState
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 

@@ -7,11 +7,11 @@ import subprocess
 
 import pytest
 
-from engine.checks.collector import ServiceFiles, ServiceTarget
-from engine.host.users import ACL_ATTRIBUTE, User
 from engine.integrations.supervisord.binding import Supervisord
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.checks.collector import ServiceFiles, ServiceTarget
+from engine.observe.host.users import ACL_ATTRIBUTE, User
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.actions.reloading import Reload
 from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.validation import passes_test, validate

@@ -8,14 +8,14 @@ from contextlib import closing, suppress
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.read.files import FileReader, user_name
-from engine.changes.read.host.releases import checkout_part
-from engine.changes.read.host.watched_paths import WatchedPaths
-from engine.changes.restored_secrets import restored_secrets
-from engine.changes.undo_risks import undo_risks
-from engine.host.users import User
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.read.files import FileReader, user_name
+from engine.observe.changes.read.host.releases import checkout_part
+from engine.observe.changes.read.host.watched_paths import WatchedPaths
+from engine.observe.changes.restored_secrets import restored_secrets
+from engine.observe.changes.undo_risks import undo_risks
+from engine.observe.host.users import User
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore.checkouts import CheckoutRestore
 from engine.remediation.restore.plan import UndoPlan
 from tests.unit.remediation.restore.trees import UID, commit, needs_root, shell, snapshot

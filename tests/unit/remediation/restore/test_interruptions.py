@@ -11,10 +11,10 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from engine.changes.read.files import FileReader
 from engine.core.types import ChangeKind
-from engine.platforms.restorer import PartChange
-from engine.platforms.tools import ActionRefusedError
+from engine.observe.changes.read.files import FileReader
+from engine.observe.platforms.restorer import PartChange
+from engine.observe.platforms.tools import ActionRefusedError
 from engine.remediation.restore.checkouts import CheckoutRestore
 from engine.remediation.restore.files import FileRestore
 from engine.remediation.restore.journal import (

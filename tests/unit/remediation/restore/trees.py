@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.changes.observer import Part
-from engine.changes.read.files import FileReader
-from engine.changes.read.host.releases import checkout_part
-from engine.changes.read.host.watched_paths import WatchedPaths
-from engine.host.attributes import read_attributes
+from engine.observe.changes.observer import Part
+from engine.observe.changes.read.files import FileReader
+from engine.observe.changes.read.host.releases import checkout_part
+from engine.observe.changes.read.host.watched_paths import WatchedPaths
+from engine.observe.host.attributes import read_attributes
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 UID = 61_234

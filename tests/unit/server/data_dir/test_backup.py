@@ -11,16 +11,16 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.changes.observer import Part, PartsReading
-from engine.changes.settings import ChangesConfig
-from engine.changes.store.change_log import ChangeLog, read_changes
-from engine.changes.store.stored_tracker import StoredTracker
 from engine.consensus.effects import MinViewRecord
 from engine.consensus.vote_log import VoteLog
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.redaction import redact_configuration
 from engine.core.types import ChangeKind
+from engine.observe.changes.observer import Part, PartsReading
+from engine.observe.changes.settings import ChangesConfig
+from engine.observe.changes.store.change_log import ChangeLog, read_changes
+from engine.observe.changes.store.stored_tracker import StoredTracker
 from engine.server.data_dir.archive import HEADER_FILE, BackupHeader
 from engine.server.data_dir.backup import back_up
 from engine.server.data_dir.restore import restore

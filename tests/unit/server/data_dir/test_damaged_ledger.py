@@ -11,10 +11,10 @@ import pytest
 from msgspec.structs import replace
 
 import main
-from engine.cli.component import find_instance
-from engine.cli.doctor_ledger import examine_ledger, ledger_faults
-from engine.cli.finding import DoctorStatus
-from engine.cli.incident import default_data_dir
+from engine.cli.common.component import find_instance
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.ledger import examine_ledger, ledger_faults
+from engine.cli.incident.history import default_data_dir
 from engine.consensus.ledger.follower import LedgerFault
 from engine.consensus.ledger.gaps import Gap, find_gap
 from engine.consensus.ledger.integrity import move_aside_if_damaged, moved_ledger_fault
@@ -132,9 +132,9 @@ def test_a_backup_with_a_gap_is_restored_only_by_force(
 def test_doctor_reports_a_gap_before_and_after_the_engine_has_found_it(
     run: DataPaths, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("engine.cli.doctor.examine", tuple)
-    monkeypatch.setattr("engine.cli.doctor_instance.examine_instance", lambda _: ())
-    monkeypatch.setattr("engine.cli.doctor_disk.examine_disk", lambda _: ())
+    monkeypatch.setattr("engine.cli.doctor.command.examine", tuple)
+    monkeypatch.setattr("engine.cli.doctor.instance.examine_instance", lambda _: ())
+    monkeypatch.setattr("engine.cli.doctor.disk.examine_disk", lambda _: ())
     doctor = ["doctor", "--data-dir", str(run.root)]
     assert main.main(doctor) == 0
 
@@ -170,7 +170,7 @@ def test_commands_find_the_instance_that_restore_says_to_start(
         found.extend((EngineLocator().paths().root, find_instance(None).root, default_data_dir()))
         return 0
 
-    monkeypatch.setattr("engine.cli.engine.run_component", while_running)
+    monkeypatch.setattr("engine.cli.serve.engine.run_component", while_running)
 
     assert main.main(["serve", "engine", "--data-dir", str(new)]) == 0
     assert found == [new] * 3

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_disk import examine_disk
-from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.cli.common.finding import DoctorFinding, DoctorStatus
+from engine.cli.doctor.disk import examine_disk
 from engine.core.io.files import MIN_FREE_BYTES
 from engine.core.paths import DataPaths
-from engine.notify.self_monitoring import DISK_ALARM_RESET_MS, LowDiskAlarm
+from engine.outputs.notify.self_monitoring import DISK_ALARM_RESET_MS, LowDiskAlarm
 from engine.server.data_dir.contents import (
     GIB,
     KINDS,
@@ -179,7 +179,7 @@ def test_doctor_lists_the_largest_files_first_with_their_limits(
 ) -> None:
     (run.root / "core.1").write_bytes(b"x")
     usage = Usage(100 * GIB, 50 * GIB, 50 * GIB)
-    monkeypatch.setattr("engine.cli.doctor_disk.shutil.disk_usage", lambda _: usage)
+    monkeypatch.setattr("engine.cli.doctor.disk.shutil.disk_usage", lambda _: usage)
 
     disk, ledgers, trace, unknown, rest = examine_disk(run.root)
 

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
-from engine.notify.engine_status import NotificationStage
-from engine.notify.grouping import NotificationGrouper
-from engine.notify.message import NotificationMessage
-from engine.notify.settings import NotifierProcessConfig, NotifyConfig, SmtpConfig
+from engine.outputs.notify.engine_status import NotificationStage
+from engine.outputs.notify.grouping import NotificationGrouper
+from engine.outputs.notify.message import NotificationMessage
+from engine.outputs.notify.settings import NotifierProcessConfig, NotifyConfig, SmtpConfig
 from engine.server.external_monitor.connectivity import connectivity_targets
 from engine.server.external_monitor.messages import short_failure_reason, situation_of
 from engine.server.external_monitor.notifier import has_channel, read_notify_settings

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.types import SloProbeReported
-from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.outputs.notify.settings import NotifierProcessConfig, NotifyConfig
 from engine.server.external_monitor.notifier import read_notify_settings
 from engine.server.external_monitor.process import run_external_monitor
 from engine.server.external_monitor.target import MonitorTarget

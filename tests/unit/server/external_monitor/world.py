@@ -3,17 +3,17 @@
 from collections.abc import Callable
 
 from engine.core.types import SloProbeReported
-from engine.server.external_monitor.outage import MonitorState, Outage
-from engine.server.external_monitor.outage_detector import OutageDetector
-from engine.server.external_monitor.process import PROBE_SLOT, to_probe_result
-from engine.telemetry.adapters.health_probe import CheckResponse
-from engine.telemetry.probe_schedule import (
+from engine.observe.telemetry.adapters.health_probe import CheckResponse
+from engine.observe.telemetry.probe_schedule import (
     CancelCheckRequest,
     CheckCompletion,
     CheckScheduler,
     SendCheckRequest,
 )
-from engine.telemetry.samples import HealthCheckResult
+from engine.observe.telemetry.samples import HealthCheckResult
+from engine.server.external_monitor.outage import MonitorState, Outage
+from engine.server.external_monitor.outage_detector import OutageDetector
+from engine.server.external_monitor.process import PROBE_SLOT, to_probe_result
 
 URL = "https://shop.example.com/"
 UNIX_MS = 1_790_000_000_000

@@ -9,8 +9,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import accept_invitation, join_client, node_add, submit
-from engine.cli.join_client import JoinClient, JoinCredential, services_in_file
+from engine.cli.access import accept_invitation
+from engine.cli.common import submit
+from engine.cli.node import add as node_add
+from engine.cli.node import join_client
+from engine.cli.node.join_client import JoinClient, JoinCredential, services_in_file
 from engine.consensus.bus.remote import RemoteBusConfig, write_remote_bus
 from engine.consensus.bus.server import own_server
 from engine.consensus.cluster import genesis as genesis_file

@@ -4,8 +4,8 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
 from engine.consensus.cluster.epoch_config import EpochConfig
-from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import AuthorId, EnrolledRole
+from engine.observe.fleet.manifest import Manifest
 from tests.cluster_harness import MANIFEST, PAYMENTS, charter_with, signer_of
 
 M2, M3, MONITOR = AuthorId("m2"), AuthorId("m3"), AuthorId("far")

@@ -1,8 +1,8 @@
 """The notices shown when a node is reachable again."""
 
 from engine.core.types import ActedWhilePartitioned, AuthorId, OutcomeKind, ServiceName
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.self_monitoring import SelfMonitor
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.self_monitoring import SelfMonitor
 from engine.server.nodes.absences import NodeAbsenceTracker
 from engine.server.nodes.join_protocol import FRESH_MS
 from tests.unit.server.nodes.test_reports import FLEET

@@ -7,11 +7,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from engine.cli import CommandError, replace
-from engine.cli.replace import MAX_WAIT_S, TIMEOUT_S, AgentReplacementRequest, SuccessorMonitor
+from engine.cli import CommandError
+from engine.cli.common import replace_agent as replace
+from engine.cli.common.replace_agent import (
+    MAX_WAIT_S,
+    TIMEOUT_S,
+    AgentReplacementRequest,
+    SuccessorMonitor,
+)
 from engine.consensus.cluster.agent_generations import publish_claim
 from engine.core.paths import DataPaths
-from engine.host.cpu_time import cpu_seconds
+from engine.observe.host.cpu_time import cpu_seconds
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.server.nodes.enrolment import Enrolment, reported_cpu_s, set_hosted_agents
 from engine.server.nodes.join_protocol import AgentProgress, signed_request

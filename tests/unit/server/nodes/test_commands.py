@@ -6,8 +6,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import CommandError, join, node, node_add, remote_address
-from engine.cli.operator_client import OperatorClient
+from engine.cli import CommandError
+from engine.cli.common import remote_address
+from engine.cli.common.operator_client import OperatorClient
+from engine.cli.node import add as node_add
+from engine.cli.node import command as node
+from engine.cli.node import join
 from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusMember, write_remote_bus
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.paths import DataPaths

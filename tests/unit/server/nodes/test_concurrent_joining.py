@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import CommandError, join, join_steps
-from engine.cli.operator_client import OperatorClient
+from engine.cli import CommandError
+from engine.cli.common.operator_client import OperatorClient
+from engine.cli.node import join, join_steps
 from engine.consensus.bus.server import own_server
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.core.clock import SystemClock
@@ -137,7 +138,7 @@ async def test_a_token_ends_on_time_even_before_the_agents_report_it(
 ) -> None:
     async with instance.running():
         with monkeypatch.context() as patched:
-            patched.setattr("engine.cli.join_tokens.MIN_LIFETIME_S", 0)
+            patched.setattr("engine.cli.node.join_tokens.MIN_LIFETIME_S", 0)
             await instance.command("node token create --expires 1s --quiet")
         token = capsys.readouterr().out.strip()
         await until(lambda: SystemClock().unix_ms() > read_token(token).until_ms, 10)

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import MAX_SERVICES, ServiceSpec
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
+from engine.observe.fleet.manifest import MAX_SERVICES, ServiceSpec
 from engine.server.nodes import enrolment
 from engine.server.nodes.join_protocol import (
     ExpectedNode,

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import agent, move_agents
+from engine.cli.common import move_agents
+from engine.cli.serve import agent
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.paths import DataPaths
 from engine.core.types import AuthorId, CommandId, MemberMoved

@@ -5,7 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import CommandError, freeze, freeze_nodes, join
+from engine.cli import CommandError
+from engine.cli.freeze import command as freeze
+from engine.cli.freeze import on_node as freeze_nodes
+from engine.cli.node import join
 from engine.core.paths import DataPaths
 from engine.remediation.actuator.journal import ActionJournal
 from engine.server.nodes.directories import local_node_dirs, node_data_dir

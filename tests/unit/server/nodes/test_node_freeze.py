@@ -8,8 +8,9 @@ import pytest
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
-from engine.cli import CommandError, freeze_nodes
-from engine.cli.freeze_nodes import NodeFreeze
+from engine.cli import CommandError
+from engine.cli.freeze import on_node as freeze_nodes
+from engine.cli.freeze.on_node import NodeFreeze
 from engine.consensus.bus.server import bus_permissions, node_permissions
 from engine.consensus.bus.subjects import matches
 from engine.consensus.cluster.node_status import FreezeStatus, read_status, sign_status

@@ -6,18 +6,18 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from engine.cli.finding import DoctorStatus
-from engine.cli.node_report import move_warnings, node_findings, node_table, paging_finding
-from engine.consensus.cluster.fleet_manifest import FleetStatus, Permit, ServiceStatus
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.node_report import move_warnings, node_findings, node_table, paging_finding
 from engine.consensus.cluster.node_status import FreezeStatus, NodeInfo
 from engine.core.types import AuthorId, ServiceName
-from engine.incidents.views.commands import describe_plan_commands
 from engine.integrations.kubernetes.binding import Kubernetes
 from engine.integrations.supervisord.binding import Supervisord
 from engine.integrations.systemd.binding import Systemd
-from engine.notify.engine_status import EngineStatusReport
-from engine.notify.grouping import NotificationGrouper
+from engine.observe.fleet.manifest import FleetStatus, Permit, ServiceStatus
+from engine.outputs.notify.engine_status import EngineStatusReport
+from engine.outputs.notify.grouping import NotificationGrouper
 from engine.remediation.resources.bindings import Binding
+from engine.reports.incidents.views.commands import describe_plan_commands
 from engine.server.nodes.node_registry import NOTIFY_AFTER_MS, NodeRegistry
 from engine.server.nodes.reports import ENGINE
 from engine.stream.commands import Operator

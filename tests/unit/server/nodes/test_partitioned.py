@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import Operation, OutcomeKind, RestartService, ServiceName
+from engine.observe.fleet.manifest import FleetStatus
 from engine.server.nodes import partitioned, process
 from engine.server.nodes.partitioned import PartitionedResponder, SerializedExecutor
 from engine.server.nodes.permits import PARTITION_AFTER_MS, AgentContacts

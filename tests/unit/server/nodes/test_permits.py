@@ -3,7 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
+from engine.core.types import ActedWhilePartitioned, InstanceId, OutcomeKind, RestartService
+from engine.observe.fleet.manifest import (
     FleetStatus,
     Manifest,
     Objective,
@@ -11,8 +13,6 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
-from engine.core.types import ActedWhilePartitioned, InstanceId, OutcomeKind, RestartService
 from engine.server.nodes.permits import PARTITION_AFTER_MS, AgentContacts, permitted_restarts
 
 NOW = 1_000_000

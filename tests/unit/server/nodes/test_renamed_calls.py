@@ -1,9 +1,9 @@
 """A node whose service is renamed at its join keeps the calls to that service."""
 
-from engine.cli.join_steps import _with_unique_names
+from engine.cli.node.join_steps import _with_unique_names
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.scan import ScanResult
-from engine.platforms.discovered import (
+from engine.observe.platforms.discovered import (
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,

@@ -6,9 +6,9 @@ import pytest
 
 from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
 from engine.core.types import AuthorId, EnrolledRole
+from engine.observe.telemetry.samples import HealthObservation, Observation
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import ENGINE, signed_report
-from engine.telemetry.samples import HealthObservation, Observation
 from tests.cluster_harness import AGENTS, VERIFIER, charter_with
 from tests.memory_bus import MemoryBus
 from tests.unit.remediation.actuator.fake_orchestrator import ManualClock

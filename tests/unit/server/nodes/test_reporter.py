@@ -2,10 +2,10 @@
 
 import asyncio
 
+from engine.observe.telemetry.records import MAX_NAME, TraceSpan
+from engine.observe.telemetry.samples import HealthCheckResult, HealthObservation
 from engine.server.nodes.reporter import NodeTelemetryReporter
 from engine.server.nodes.reports import MAX_REPORT_ITEMS, NodeTelemetryReport, read_report
-from engine.telemetry.records import MAX_NAME, TraceSpan
-from engine.telemetry.samples import HealthCheckResult, HealthObservation
 from tests.cluster_harness import VERIFIER
 from tests.memory_bus import MemoryBus
 from tests.unit.remediation.actuator.fake_orchestrator import ManualClock

@@ -3,11 +3,14 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.detecting_window import create_window
-from engine.agents.vote.firsthand import is_relayed_only
+from engine.agents.planning.detecting_window import create_window
+from engine.agents.planning.vote.firsthand import is_relayed_only
 from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
 from engine.consensus.cluster.epoch_config import EpochConfig
-from engine.consensus.cluster.fleet_manifest import (
+from engine.core.codec import Malformed
+from engine.core.signing import Ed25519Signer, Ed25519Verifier
+from engine.core.types import EnrolledRole
+from engine.observe.fleet.manifest import (
     CallSpec,
     FleetStatus,
     Manifest,
@@ -15,10 +18,16 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.consensus.cluster.replica_status import ReplicaHealth, ReplicaStatus
-from engine.core.codec import Malformed
-from engine.core.signing import Ed25519Signer, Ed25519Verifier
-from engine.core.types import EnrolledRole
+from engine.observe.fleet.replica_status import ReplicaHealth, ReplicaStatus
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.records import MetricPoint
+from engine.observe.telemetry.samples import (
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    MissedScrape,
+    StatusObservation,
+)
 from engine.server.nodes.reports import (
     KINDS,
     NodeClockOffsets,
@@ -28,15 +37,6 @@ from engine.server.nodes.reports import (
     signed_report,
     unpack_report,
     without_moved,
-)
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.records import MetricPoint
-from engine.telemetry.samples import (
-    HealthCheckResult,
-    HealthObservation,
-    LinkObservation,
-    MissedScrape,
-    StatusObservation,
 )
 from tests.cluster_harness import charter_with
 

@@ -1,19 +1,24 @@
 """Telemetry sent with the shared token is not first-hand for an agent on another node either."""
 
-from engine.agents.vote.firsthand import has_direct_evidence, is_relayed_only
+from engine.agents.planning.vote.firsthand import has_direct_evidence, is_relayed_only
 from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
 from engine.core.types import EnrolledRole
+from engine.observe.telemetry.cadence import UNDECLARED
+from engine.observe.telemetry.ingest import Ingest, Sinks
+from engine.observe.telemetry.records import MetricPoint, TraceSpan
+from engine.observe.telemetry.samples import (
+    HealthCheckResult,
+    HealthObservation,
+    Observation,
+    RelayMarker,
+)
+from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.server.nodes.reports import (
     ENGINE,
     NodeTelemetryReport,
     encode_observations,
     unpack_report,
 )
-from engine.telemetry.cadence import UNDECLARED
-from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.samples import HealthCheckResult, HealthObservation, Observation, RelayMarker
-from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import MANIFEST, charter_with
 from tests.unit.agents.test_backlogs import CALM
 from tests.unit.agents.test_exception_surges import CATALOG

@@ -2,12 +2,12 @@
 
 import pytest
 
-from engine.cli.host_outages import describe_outage, outage_rows
-from engine.cli.spread import SpreadPlan, describe_plan
+from engine.cli.incident.host_outages import describe_outage, outage_rows
+from engine.cli.node.spread import SpreadPlan, describe_plan
 from engine.core.paths import DataPaths
-from engine.notify.engine_status import EngineStatusReport, NotificationStage, OpenProblem
-from engine.notify.secrets import Secrets
-from engine.notify.settings import NotifyConfig
+from engine.outputs.notify.engine_status import EngineStatusReport, NotificationStage, OpenProblem
+from engine.outputs.notify.secrets import Secrets
+from engine.outputs.notify.settings import NotifyConfig
 from engine.server.external_monitor.standby_detector import EngineOutage, StandbyDetector
 from engine.server.external_monitor.standby_messages import standby_status
 from engine.server.external_monitor.standby_settings import StandbySettings, standby_channels

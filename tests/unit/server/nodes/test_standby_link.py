@@ -9,8 +9,8 @@ from aiohttp.test_utils import RawTestServer
 
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.notify import grouping
-from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.outputs.notify import grouping
+from engine.outputs.notify.settings import NotifierProcessConfig, NotifyConfig
 from engine.server.external_monitor import standby_detector
 from engine.server.external_monitor.standby_settings import StandbyChannels, StandbySettings
 from engine.server.nodes import standby

@@ -6,9 +6,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.core.codec import Malformed
-from engine.telemetry.adapters import alertmanager
-from engine.telemetry.records import AlertRecord, label_digests
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.adapters import alertmanager
+from engine.observe.telemetry.records import AlertRecord, label_digests
+from engine.observe.telemetry.service_names import ServiceNames
 
 FLEET = ServiceNames(["order-service", "payments"])
 LABELS = label_digests({"alertname": "HighErrors", "service": "orders"})

@@ -4,8 +4,8 @@ import random
 
 from engine.core.aws.bindings import EcsService
 from engine.core.clock import SystemClock
-from engine.telemetry.adapters.aws_status import AwsStatus
-from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
+from engine.observe.telemetry.adapters.aws_status import AwsStatus
+from engine.observe.telemetry.samples import MissedScrape, Observation, StatusObservation
 from tests.unit.core.aws.ecs import Ecs
 from tests.unit.core.aws.service import clients_of
 

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.core.codec import Malformed
-from engine.telemetry.adapters.cloudwatch import (
+from engine.observe.telemetry.adapters.cloudwatch import (
     MetricDeduplicator,
     alarm_in,
     alerts_in,
@@ -18,8 +18,8 @@ from engine.telemetry.adapters.cloudwatch import (
     points_in,
     queries,
 )
-from engine.telemetry.adapters.cloudwatch_settings import CloudWatchMetric, LogGroup
-from engine.telemetry.records import AlertRecord, LogRecord, MetricPoint
+from engine.observe.telemetry.adapters.cloudwatch_settings import CloudWatchMetric, LogGroup
+from engine.observe.telemetry.records import AlertRecord, LogRecord, MetricPoint
 
 AT = datetime(2026, 1, 1, tzinfo=UTC)
 ERRORS = CloudWatchMetric("orders", "errors", "Shop", "Errors", {"ServiceName": "orders"}, "Sum")

@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from engine.telemetry.adapters.cloudwatch_settings import (
+from engine.observe.telemetry.adapters.cloudwatch_settings import (
     CloudWatchConfig,
     CloudWatchMetric,
     LogGroup,
 )
-from engine.telemetry.adapters.cloudwatch_source import CloudWatch
-from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.records import AlertRecord, LogRecord, MetricPoint
+from engine.observe.telemetry.adapters.cloudwatch_source import CloudWatch
+from engine.observe.telemetry.adapters.intake import Intake
+from engine.observe.telemetry.records import AlertRecord, LogRecord, MetricPoint
 from tests.unit.core.aws.service import Refused, clients_of
 
 AT_S = 1_800_000_000

@@ -2,8 +2,8 @@
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
-from engine.telemetry.logs import TemplateCounter
+from engine.observe.telemetry.adapters.log_lines import LogFormat, LogReader, read
+from engine.observe.telemetry.logs import TemplateCounter
 
 LINES = r"""
 error dependency-fails ERROR request to https://api.pay.example/v1 failed with 503

@@ -5,8 +5,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from engine.core.clock import SystemClock
-from engine.telemetry.adapters.health_checks import WARN_AFTER_FAILURES, HealthChecker
-from engine.telemetry.source_register import SourceRegister
+from engine.observe.telemetry.adapters.health_checks import WARN_AFTER_FAILURES, HealthChecker
+from engine.observe.telemetry.source_register import SourceRegister
 from tests.single_reads import check_once
 from tests.tls_sites import responds, site
 

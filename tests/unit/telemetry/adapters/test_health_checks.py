@@ -9,10 +9,15 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from engine.core.clock import SystemClock
-from engine.telemetry.adapters.health_checks import HealthChecker
-from engine.telemetry.healthy_once import HealthyOnceUrls
-from engine.telemetry.samples import HealthCheckResult, HealthObservation, MissedScrape, Observation
-from engine.telemetry.source_register import SourceRegister
+from engine.observe.telemetry.adapters.health_checks import HealthChecker
+from engine.observe.telemetry.healthy_once import HealthyOnceUrls
+from engine.observe.telemetry.samples import (
+    HealthCheckResult,
+    HealthObservation,
+    MissedScrape,
+    Observation,
+)
+from engine.observe.telemetry.source_register import SourceRegister
 from tests.single_reads import check_once
 from tests.until import until
 

@@ -8,15 +8,15 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from engine.core.clock import SystemClock
-from engine.telemetry.adapters.health_probe import (
+from engine.observe.telemetry.adapters.health_probe import (
     CheckResponse,
     CheckRunner,
     UrlCheck,
     run_health_check,
     urls_under_investigation,
 )
-from engine.telemetry.probe_schedule import RequestOutcome, RotationSlot
-from engine.telemetry.samples import HealthCheckResult
+from engine.observe.telemetry.probe_schedule import RequestOutcome, RotationSlot
+from engine.observe.telemetry.samples import HealthCheckResult
 
 
 async def test_one_request_to_a_url_serves_all_its_consumers() -> None:

@@ -27,11 +27,11 @@ from structlog.testing import capture_logs
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.net.access import ListenConfig
-from engine.telemetry.adapters import listener, otlp
-from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.listener import IngestServer, serve_ingest
-from engine.telemetry.records import Batch, LogRecord, MetricPoint, TraceSpan
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.adapters import listener, otlp
+from engine.observe.telemetry.adapters.intake import Intake
+from engine.observe.telemetry.adapters.listener import IngestServer, serve_ingest
+from engine.observe.telemetry.records import Batch, LogRecord, MetricPoint, TraceSpan
+from engine.observe.telemetry.service_names import ServiceNames
 from tests.until import until
 
 if TYPE_CHECKING:

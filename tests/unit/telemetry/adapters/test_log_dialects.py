@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import LogFormat, read
+from engine.observe.telemetry.adapters.log_lines import LogFormat, read
 
 WORDS = "disk is full"
 LINES = [

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
-from engine.telemetry.records import LogRecord
+from engine.observe.telemetry.adapters.log_lines import LogFormat, LogReader, read
+from engine.observe.telemetry.records import LogRecord
 
 NOW = 1_700_000_000.0
 

@@ -20,11 +20,11 @@ from opentelemetry.proto.metrics.v1.metrics_pb2 import Metric
 from opentelemetry.proto.resource.v1.resource_pb2 import Resource
 
 from engine.core.codec import Malformed
-from engine.telemetry.adapters import otlp
-from engine.telemetry.adapters.otlp import OtlpSignal
-from engine.telemetry.logs import TemplateCounter
-from engine.telemetry.records import Batch, LogRecord, MetricKind, MetricPoint, TraceSpan
-from engine.telemetry.source_register import SourceRegister
+from engine.observe.telemetry.adapters import otlp
+from engine.observe.telemetry.adapters.otlp import OtlpSignal
+from engine.observe.telemetry.logs import TemplateCounter
+from engine.observe.telemetry.records import Batch, LogRecord, MetricKind, MetricPoint, TraceSpan
+from engine.observe.telemetry.source_register import SourceRegister
 
 AT_NS = 1_700_000_000_000_000_000
 AT = 1_700_000_000.0

@@ -9,8 +9,8 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from opentelemetry.trace import SpanKind as SdkKind
 from opentelemetry.trace import StatusCode
 
-from engine.telemetry.adapters import otlp
-from engine.telemetry.records import SpanKind, TraceSpan
+from engine.observe.telemetry.adapters import otlp
+from engine.observe.telemetry.records import SpanKind, TraceSpan
 
 Attributes = dict[str, str | int]
 

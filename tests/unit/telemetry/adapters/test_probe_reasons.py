@@ -8,19 +8,19 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from engine.cli.doctor_probe import examine_probe
-from engine.cli.finding import DoctorStatus
+from engine.cli.common.finding import DoctorStatus
+from engine.cli.doctor.probe import examine_probe
 from engine.config.loader import ProbeConfig
 from engine.core.clock import SystemClock
-from engine.telemetry import probe_failures as reasons
-from engine.telemetry.adapters.health_probe import probe, run_health_check
-from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
-from engine.telemetry.adapters.prometheus_settings import ProbeSource
-from engine.telemetry.adapters.synthetic_probe import SyntheticProbe
-from engine.telemetry.healthy_once import HealthyOnceUrls
-from engine.telemetry.redirects import RequestTarget, redirect_target
-from engine.telemetry.samples import HealthCheckResult, LinkObservation, Observation
-from engine.telemetry.source_register import SourceRegister
+from engine.observe.telemetry import probe_failures as reasons
+from engine.observe.telemetry.adapters.health_probe import probe, run_health_check
+from engine.observe.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
+from engine.observe.telemetry.adapters.prometheus_settings import ProbeSource
+from engine.observe.telemetry.adapters.synthetic_probe import SyntheticProbe
+from engine.observe.telemetry.healthy_once import HealthyOnceUrls
+from engine.observe.telemetry.redirects import RequestTarget, redirect_target
+from engine.observe.telemetry.samples import HealthCheckResult, LinkObservation, Observation
+from engine.observe.telemetry.source_register import SourceRegister
 from tests.tls_sites import NAME, Application, Authority, redirects_to_https, responds, site
 
 WELL, UNWELL, REFUSED = HealthCheckResult.WELL, HealthCheckResult.UNWELL, HealthCheckResult.REFUSED

@@ -2,8 +2,8 @@
 
 import msgspec
 
-from engine.telemetry.adapters.prometheus_api import Query, read
-from engine.telemetry.records import MetricKind, MetricPoint
+from engine.observe.telemetry.adapters.prometheus_api import Query, read
+from engine.observe.telemetry.records import MetricKind, MetricPoint
 
 QUERY = Query("queue", '{service!=""}', kind=MetricKind.COUNTER)
 

@@ -4,10 +4,10 @@ import msgspec
 import pytest
 from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsServiceRequest
 
-from engine.telemetry.adapters import alertmanager, otlp
-from engine.telemetry.adapters.series import series_name
-from engine.telemetry.records import MAX_SERIES, AlertRecord, LogRecord
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.adapters import alertmanager, otlp
+from engine.observe.telemetry.adapters.series import series_name
+from engine.observe.telemetry.records import MAX_SERIES, AlertRecord, LogRecord
+from engine.observe.telemetry.service_names import ServiceNames
 
 NAMES = ServiceNames(["orders", "payments", "order-history"])
 AT = "2026-12-20T12:00:00.123456789Z"

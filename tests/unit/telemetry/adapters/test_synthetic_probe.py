@@ -5,14 +5,14 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from engine.core.clock import SystemClock
-from engine.telemetry.adapters.health_probe import probe
-from engine.telemetry.adapters.prometheus_api import PrometheusConfig
-from engine.telemetry.adapters.prometheus_settings import ProbeSource
-from engine.telemetry.adapters.synthetic_probe import REQUESTS_PER_QUERY, SyntheticProbe
-from engine.telemetry.healthy_once import HealthyOnceUrls
-from engine.telemetry.probe_schedule import RequestOutcome
-from engine.telemetry.samples import USERS, LinkObservation, Observation
-from engine.telemetry.source_register import SourceRegister
+from engine.observe.telemetry.adapters.health_probe import probe
+from engine.observe.telemetry.adapters.prometheus_api import PrometheusConfig
+from engine.observe.telemetry.adapters.prometheus_settings import ProbeSource
+from engine.observe.telemetry.adapters.synthetic_probe import REQUESTS_PER_QUERY, SyntheticProbe
+from engine.observe.telemetry.healthy_once import HealthyOnceUrls
+from engine.observe.telemetry.probe_schedule import RequestOutcome
+from engine.observe.telemetry.samples import USERS, LinkObservation, Observation
+from engine.observe.telemetry.source_register import SourceRegister
 
 NOW_MS = 1 << 60
 

@@ -5,7 +5,7 @@ The formats come from lnav's log format samples and from logs in public reports.
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
+from engine.observe.telemetry.adapters.log_lines import LogFormat, LogReader, read
 
 LINES = {
     # Servers and tools with their own format.

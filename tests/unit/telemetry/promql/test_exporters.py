@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.checks.model import FindingSeverity
-from engine.telemetry.promql.answers import Sample
+from engine.observe.checks.model import FindingSeverity
+from engine.observe.telemetry.promql.answers import Sample
 from tests.unit.telemetry.promql.test_reading import reading_of
 
 RECORDED = json.loads(Path(__file__).with_name("recorded_exporters.json").read_text())

@@ -2,12 +2,12 @@
 
 import pytest
 
-from engine.telemetry.promql.inventory import Inventory
-from engine.telemetry.promql.naming import ServiceNamer
-from engine.telemetry.promql.reading import ServerReading
-from engine.telemetry.promql.releases import releases_in
-from engine.telemetry.promql.syntax import LabelSyntax
-from engine.telemetry.service_names import ServiceNames
+from engine.observe.telemetry.promql.inventory import Inventory
+from engine.observe.telemetry.promql.naming import ServiceNamer
+from engine.observe.telemetry.promql.reading import ServerReading
+from engine.observe.telemetry.promql.releases import releases_in
+from engine.observe.telemetry.promql.syntax import LabelSyntax
+from engine.observe.telemetry.service_names import ServiceNames
 
 COUNTER = "http_requests_total"
 

@@ -5,15 +5,15 @@ import time
 
 import pytest
 
-from engine.backtest import prometheus_client
-from engine.backtest.query_plan import TimeChunk
-from engine.backtest.response_cache import PrometheusResponseCache
-from engine.telemetry.adapters.prometheus_api import headers_of
-from engine.telemetry.adapters.prometheus_discovered import metric_points
-from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
-from engine.telemetry.calls.metric_dialects import ReportingSide, read
-from engine.telemetry.calls.outcomes import failed
-from engine.telemetry.promql.answers import partial_reason
+from engine.observe.telemetry.adapters.prometheus_api import headers_of
+from engine.observe.telemetry.adapters.prometheus_discovered import metric_points
+from engine.observe.telemetry.adapters.prometheus_settings import PrometheusConfig
+from engine.observe.telemetry.calls.metric_dialects import ReportingSide, read
+from engine.observe.telemetry.calls.outcomes import failed
+from engine.observe.telemetry.promql.answers import partial_reason
+from engine.reports.backtest import prometheus_client
+from engine.reports.backtest.query_plan import TimeChunk
+from engine.reports.backtest.response_cache import PrometheusResponseCache
 from tests.unit.incidents.backtest.prometheus_double import Double, listening
 
 NOW_S = int(time.time())

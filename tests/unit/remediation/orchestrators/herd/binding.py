@@ -4,7 +4,7 @@ import shlex
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService
-from engine.platforms.base_binding import OrchestratorBinding, no_line
+from engine.observe.platforms.base_binding import OrchestratorBinding, no_line
 
 __all__ = ["Herd"]
 

@@ -2,8 +2,8 @@
 
 from engine.core.types import Action, RestartService
 from engine.integrations.herd.binding import Herd
-from engine.platforms import tools
-from engine.platforms.action_context import ActionContext
+from engine.observe.platforms import tools
+from engine.observe.platforms.action_context import ActionContext
 
 __all__ = ["change"]
 

@@ -4,9 +4,9 @@ import json
 from collections.abc import Awaitable, Callable
 
 from engine.core.quantities import pluralize
-from engine.platforms.discovered import DiscoveredService, DiscoveryResult
-from engine.platforms.discovery_options import DiscoveryOptions
-from engine.platforms.tool_query import ToolQueryError, query_tool
+from engine.observe.platforms.discovered import DiscoveredService, DiscoveryResult
+from engine.observe.platforms.discovery_options import DiscoveryOptions
+from engine.observe.platforms.tool_query import ToolQueryError, query_tool
 
 __all__ = ["questions"]
 

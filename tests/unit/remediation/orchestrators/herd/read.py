@@ -4,8 +4,8 @@ import json
 import shlex
 
 from engine.integrations.herd.binding import Herd
-from engine.platforms import tools
-from engine.platforms.observed_state import ObservedState, StateUnavailableError
+from engine.observe.platforms import tools
+from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
 
 __all__ = ["look"]
 

@@ -1,0 +1,155 @@
+"""Detection of error-log spikes: new exceptions that a service logs repeatedly. No I/O.
+
+Without request metrics, only the log shows that a running, responsive service fails every page.
+Each line is compared with the log's own history, and is routine if it occurred in an earlier burst.
+Lines are counted once per 15-second bin, because a stack trace has fifty lines and users repeat
+clicks. Exceptions caused by a client's request or disconnect are ignored.
+"""
+
+import re
+from functools import lru_cache
+
+from engine.agents.symptoms.logged_causes import ACCESS_DENIED_CAUSES, RECENT_MS
+from engine.core.types import ServiceName
+from engine.observe.telemetry.bins import BIN_S
+from engine.observe.telemetry.history import LogKey
+from engine.observe.telemetry.severity import HIGH_SEVERITY, names_exception
+from engine.observe.telemetry.sliding_window import LogCount, SlidingWindow
+
+ERROR_LEVELS = ("error", "critical")
+LOOK_BACK_MS = 2 * RECENT_MS
+"""A spike is over if its line has not been logged for this long."""
+MIN_HISTORY_S = 120.0
+"""History that a log needs before any line in it can count as new."""
+MAX_GAP_BINS = 3
+"""Maximum distance in bins between two lines of the same burst."""
+MIN_SPIKE_BINS = 4
+"""Number of bins in one burst that make a spike, which takes 45 seconds."""
+LEVEL_WEIGHTS = {"critical": 2}
+"""How many bins one bin counts for, by the log level that the program itself chose."""
+
+_CLASS = re.compile(
+    # The exception's class is named first. A file name may look like a class, and the class in "PHP
+    # Exception A\B" is B.
+    r"(?<![\w./-])(?:\w+(?:\.|::|\\+))*"
+    r"(?:(?<=[.:\\])(?=[A-Z]\w*[a-z\d])|(?=\w*(?:Exception|Error|Throwable)\b))"
+    r"(\w+)\b(?!\.\w|/|-| \w+(?:\\|::|\.\w))"
+)
+_KIND = re.compile(r"(?:Http)?(?:Exception|Error|Throwable)$")
+_CLIENT_EXCEPTIONS = re.compile(
+    # Match whole names only: NoRoute is a client error, but NoRouteToHost is not.
+    r"(?i)bad_?(?:http_?)?request\w*|http_?4\d\d|\w*(?:unauthori[sz]ed|forbidden|denied|not_?allowed)"
+    r"|(?:http|route|page|resource|record|model|entity|object)?_?not_?found|no_?(?:handler|resource|result)_?found"
+    r"|does_?not_?exist|disallowed\w*|suspicious\w*|\w*csrf\w*|invalid_?authenticity_?token|token_?mismatch"
+    r"|routing|no_?route|request_?rejected|\w*validation|\w*argument_?not_?valid"
+    r"|\w*authentication(?:_?failed)?|login(?:_?failed|_?required)?|(?:bad|invalid|wrong)_?(?:credentials|password)"
+    r"|too_?many_?requests|\w*rate_?limit\w*|(?:task|operation|request)?_?cancell?(?:ed|ation)"
+    r"|broken_?pipe|connection_?reset|(?:client|web_?socket)?_?disconnect(?:ed)?|client_?abort\w*|incomplete_?read"
+    r"|(?:ssl|tls)_?(?:handshake|protocol|eof|zero_?return)?|handshake"
+    r"|\w*method_?not_?supported|\w*media_?type\w*|\w*message_?not_?readable|missing_?servlet\w*|\w*type_?mismatch"
+    r"|(?:request|payload|content|entity|body|header|uri)\w*too_?large|max_?upload_?size\w*"
+)
+_MALFORMED_REQUESTS = re.compile(
+    # Messages about malformed requests from Tomcat, Phoenix, gunicorn, Kestrel and PostgreSQL.
+    r"(?i)\b(?:potentially malicious|invalid (?:http|character found in (?:method|the request))|decode param"
+    r"|pg_hba|frontend protocol)"
+)
+_CLIENT_ERROR_WORDS = re.compile(
+    r"(?i)\b(?:bad request|unauthori[sz]ed|forbidden|denied|not allowed|disallowed|suspicious|csrf|authentication"
+    r"|login|password|too many requests|rate limit|deprecated|cancel(?:l?ed|l?ing)?|broken pipe|disconnect(?:ed)?"
+    r"|handshak(?:e|ing)|ssl|tls)\b(?![-./]\w)"
+)
+"""Words that indicate a client error in a line without an exception, unless in a file name."""
+
+
+@lru_cache(maxsize=4_096)
+def is_client_error(template: str) -> bool:
+    """Check whether a log line reports the mistake of a client."""
+    if _MALFORMED_REQUESTS.search(template) is not None:
+        return True
+    thrown = _CLASS.search(template)
+    if thrown is not None:
+        return _CLIENT_EXCEPTIONS.fullmatch(_KIND.sub("", thrown[1])) is not None
+    return not names_exception(template) and _CLIENT_ERROR_WORDS.search(template) is not None
+
+
+def find_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
+    """Return the exception line that ``service`` has newly begun to log repeatedly, or None.
+
+    The cause may lie in ``service`` or in one of its dependencies.
+    """
+    if now_ms - window.logged_ms(service) > LOOK_BACK_MS:
+        return None
+    lately = [
+        it
+        for it in window.logs(service, now_ms - LOOK_BACK_MS, now_ms)
+        if (it.level == "critical" or (it.level == "error" and names_exception(it.template)))
+        and it.cause not in ACCESS_DENIED_CAUSES
+        and not is_client_error(it.template)
+    ]
+    witnesses: dict[int, int] = {}
+    new = []
+    for line in lately:
+        stretch = _new_burst_bins(window, service, line)
+        for place in stretch:
+            witnesses[place] = max(witnesses.get(place, 0), LEVEL_WEIGHTS.get(line.level, 1))
+        if stretch:
+            new.append(line)
+    if sum(witnesses.values()) < MIN_SPIKE_BINS or len(witnesses) < 2:
+        return None
+    # Prefer a line that names the exception.
+    return max(new, key=lambda it: (names_exception(it.template), it.count), default=None)
+
+
+def own_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
+    """Return the log line of an error spike that originates in ``service``, or None.
+
+    Return None if the service has request metrics or if a dependency explains the spike.
+    """
+    into = [link for link in window.links if link[1] == service and not window.is_own_page(link)]
+    if any(window.hears_link(link, now_ms) for link in into):
+        return None  # Request metrics already show the impact. The agent's probe does not, as it covers one URL only.
+    said = find_error_spike(window, service, now_ms)
+    if said is None:
+        return None
+    below = [it.callee for it in window.manifest.call if it.caller == service]
+    is_passed_on = any(
+        window.dead_for(it, now_ms)[0] or find_error_spike(window, ServiceName(it), now_ms)
+        for it in below
+    )
+    return None if is_passed_on else said
+
+
+def last_new_exception(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
+    """Return a new exception that a service logged just before it went down, or an empty string.
+
+    Other lines are ignored because they may contain text from a client.
+    """
+    gone, for_ms = window.dead_for(service, now_ms, RECENT_MS)
+    if not gone:
+        return ""
+    since_ms = now_ms - for_ms - RECENT_MS
+    before = {it.template for it in window.logs(service, 0, since_ms - 1)}
+    said = (
+        it.template for it in window.logs(service, since_ms, now_ms) if it.level in ERROR_LEVELS
+    )
+    return next((it for it in said if names_exception(it) and it not in before), "")
+
+
+def _new_burst_bins(window: SlidingWindow, service: ServiceName, line: LogCount) -> list[int]:
+    """Return the indexes of the time bins in which a log line's current burst occurred.
+
+    Return an empty list if the line was already frequent before the burst.
+    """
+    history = window.history
+    number = history.templates.number_of_typed(line.template)
+    counted = history.logs.get(LogKey(service, number, HIGH_SEVERITY))
+    if counted is None or history.logs_from_s is None:
+        return []
+    places = [it.place for it in counted.bins]
+    first = len(places) - 1
+    while first > 0 and places[first] - places[first - 1] <= MAX_GAP_BINS:
+        first -= 1
+    has_past = places[first] * BIN_S - history.logs_from_s >= MIN_HISTORY_S
+    is_new = MIN_SPIKE_BINS * first <= len(places) - first
+    return places[first:] if has_past and is_new else []

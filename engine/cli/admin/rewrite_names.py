@@ -1,0 +1,72 @@
+"""Rewrites the settings files and systemd units of an earlier release with current names."""
+
+import os
+import subprocess
+from pathlib import Path
+
+from engine.cli.common.unit_files import systemd_quote
+from engine.cli.common.unit_paths import SYSTEM, user_unit_dir
+from engine.config.loader import read_settings
+from engine.core.codec import Malformed
+from engine.core.installation import PACKAGE
+from engine.core.io.files import replace_file
+from engine.core.io.toml_files import replace_toml, toml_text
+from engine.core.paths import DataPaths
+from engine.migrations.settings import FileKind
+from engine.migrations.settings_text import with_current_names
+from engine.migrations.units import with_current_arguments
+from engine.server.agent.agent_replacement import MAIN
+
+RELOAD_TIMEOUT_S = 60
+
+
+def rewrite_names(paths: DataPaths) -> None:
+    """Rewrite the instance's settings and this program's units, where this user may write them.
+
+    A file that cannot be rewritten keeps working with its former names.
+    """
+    try:
+        _rewrite_settings(Path(paths.settings_place.read_text().strip()))
+    except FileNotFoundError:
+        pass  # The instance has no settings file.
+    except (OSError, Malformed) as error:
+        print(f"the settings keep their former names, which still work: {error}")
+    _rewrite_units(SYSTEM, "--system")
+    _rewrite_units(user_unit_dir(), "--user")
+
+
+def _rewrite_settings(file: Path) -> None:
+    file.stat()
+    settings, _, _ = read_settings(file)
+    names: dict[FileKind, str] = {
+        "settings": file.name,
+        "fleet": settings.fleet,
+        "policy": settings.policy,
+    }
+    for kind, name in names.items():
+        if not name:
+            continue
+        path = file.parent / name
+        former = toml_text(path)
+        current = with_current_names(former, kind)
+        if current != former:
+            replace_toml(path, current)
+            print(f"rewrote {path} with the current names of its settings")
+
+
+def _rewrite_units(directory: Path, manager: str) -> None:
+    if not os.access(directory, os.W_OK):
+        return
+    is_changed = False
+    for unit in sorted(directory.glob(f"{PACKAGE}*.service")):
+        former = unit.read_text()
+        current = with_current_arguments(former)
+        # A unit that runs another copy of the program may run a release without these names.
+        if current != former and f" {systemd_quote(str(MAIN))} " in former:
+            replace_file(unit, current, mode=unit.stat().st_mode & 0o777)
+            print(f"rewrote {unit} with the current names of its command")
+            is_changed = True
+    if is_changed:
+        # If this fails, systemd starts the former line until its next boot, and that works too.
+        argv = ["systemctl", "--no-ask-password", manager, "daemon-reload"]
+        subprocess.run(argv, check=False, timeout=RELOAD_TIMEOUT_S)

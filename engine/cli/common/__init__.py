@@ -1,0 +1,1 @@
+"""Options, clients and output that several commands share."""

@@ -1,0 +1,138 @@
+"""Moves agents between nodes. Each moved agent gets a new process and a key created on its new node."""
+
+from collections.abc import Mapping
+from functools import partial
+
+from engine.cli import CommandError
+from engine.cli.common.operator_client import OperatorClient
+from engine.cli.common.replace_agent import TIMEOUT_S, AgentReplacementRequest, SuccessorMonitor
+from engine.cli.common.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.consensus.cluster.agent_generations import claimed_generations
+from engine.consensus.cluster.epoch_config import sign_key_claim
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.installation import COMMAND
+from engine.core.paths import DataPaths
+from engine.core.process.supervisor import read_states
+from engine.core.types import (
+    AgentId,
+    AuthorId,
+    CommandId,
+    EnrolledRole,
+    MemberEnrolled,
+    MemberMoved,
+)
+from engine.observe.host.cpu_time import cpu_seconds
+from engine.server.nodes.agent_placement import ENGINE_HOST, plan_agent_moves
+from engine.server.nodes.engine_reporter import reporting_key
+from engine.server.nodes.enrolment import hosted_at, reported_cpu_s, set_hosted_agents
+from engine.server.nodes.reports import ENGINE
+
+
+async def spread_agents(paths: DataPaths) -> None:
+    """Distribute the agents over as many nodes as possible.
+
+    Raises:
+        CommandError: There is no other node, or a node does not start its agent in time.
+    """
+    standing = await fetch_config_status(OperatorClient(paths))
+    places = [at for at in standing.posts.values() if at]
+    if not places:
+        raise CommandError(
+            f"there are no other nodes yet. To add one, run: {COMMAND} node add NAME"
+        )
+    moves = plan_agent_moves(standing.agents, places)
+    if not moves:
+        _print_line("the agents are already spread over all machines")
+    await move_agents(paths, moves)
+
+
+async def move_agents(paths: DataPaths, moves: Mapping[AgentId, str]) -> None:
+    """Move each agent to its node in ``moves``, one at a time so that the quorum is kept.
+
+    Raises:
+        CommandError: An agent does not start in time. The agents before it have already moved.
+    """
+    asking = OperatorClient(paths)
+    if moves:
+        await _enrol_engine_reporter(paths, asking)
+    for agent, place in moves.items():
+        _print_line(f"moving {agent} to {place or ENGINE}")
+        standing = await fetch_config_status(asking)
+        start = partial(_start, paths, standing, agent, place) if place else None
+        record = partial(_record_move, paths, asking, standing, agent, place)
+        where = f"on {place}" if place else "on this host"
+        advice = (
+            f"see */{agent}*.err in the data directory {where}. The agent continues "
+            "to start in the background; repeat this command to continue"
+        )
+        watch = SuccessorMonitor(partial(_cpu_s, paths, agent, place), advice, record)
+        await AgentReplacementRequest(paths, agent, _print_line, start, watch).carry_out(TIMEOUT_S)
+
+
+async def _record_move(
+    paths: DataPaths,
+    asking: OperatorClient,
+    standing: ClusterConfigStatus,
+    agent: AgentId,
+    place: str,
+) -> None:
+    """Stop the agent's former process, and record in the ledger where the agent runs now."""
+    for host, at in standing.posts.items():
+        hosted = hosted_at(paths, host)
+        if at != place and agent in hosted:
+            set_hosted_agents(paths, host, _without(hosted, agent))
+    if standing.agents.get(agent, ENGINE_HOST) == place:
+        return  # An interrupted command has already recorded the move.
+    moved = partial(MemberMoved, name=AuthorId(agent), place=place)
+    ordered = await submit_and_wait(asking, moved, TIMEOUT_S)
+    await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+
+
+def _cpu_s(paths: DataPaths, agent: AgentId, place: str, generation: int) -> int:
+    """Return the CPU seconds used so far by the new process that is replacing ``agent``."""
+    if place:
+        return reported_cpu_s(paths, agent, generation)
+    states = read_states(paths.processes)
+    state = states.get(f"{agent}.next") or states.get(agent)
+    return cpu_seconds(state.pid) if state is not None else 0
+
+
+def _print_line(line: str) -> None:
+    print(line, flush=True)
+
+
+def _start(paths: DataPaths, standing: ClusterConfigStatus, agent: AgentId, place: str) -> int:
+    """Ask the given node to start a replacement process for ``agent``.
+
+    Return the new process's generation number, which counts the agent's replacements.
+    """
+    host = _host_of(standing, place)
+    hosted = hosted_at(paths, host)
+    if agent not in hosted:
+        hosted[agent] = max([0, *claimed_generations(paths, agent)]) + 1
+        set_hosted_agents(paths, host, hosted)
+    return hosted[agent]
+
+
+def _host_of(standing: ClusterConfigStatus, place: str) -> AuthorId:
+    """Return the ID under which the named node signs messages, or "" for the engine's host."""
+    return next((name for name, at in standing.posts.items() if at and at == place), AuthorId(""))
+
+
+def _without(hosted: Mapping[AgentId, int], agent: AgentId) -> dict[AgentId, int]:
+    return {name: generation for name, generation in hosted.items() if name != agent}
+
+
+async def _enrol_engine_reporter(paths: DataPaths, asking: OperatorClient) -> None:
+    """Register the key that signs telemetry from the engine's host, so agents on other nodes accept it."""
+    standing = await fetch_config_status(asking)
+    if ENGINE in standing.posts:
+        return
+    signer, cluster = reporting_key(paths), asking.operator.cluster
+
+    def enrolled(command: CommandId) -> MemberEnrolled:
+        claim = sign_key_claim(ENGINE, cluster, asking.operator.epoch, signer)
+        return MemberEnrolled(command, ENGINE, EnrolledRole.WATCHER, signer.public_key, claim)
+
+    ordered = await submit_and_wait(asking, enrolled, TIMEOUT_S)
+    await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)

@@ -1,7 +1,0 @@
-"""Search over the user's runbooks, past incidents and recurring patterns.
-
-``engine.incidents.runbooks.keyword_search`` is the entry point. It indexes Markdown files and the ledger's incidents
-in one SQLite file and searches them by keyword. Semantic search uses a local embedding model or the
-LLM worker. The agents never use this package; their memory of incidents is in the state machine
-(``engine.diagnosis.similar_incidents``).
-"""

@@ -1,1 +1,0 @@
-"""The notification channels, one per module. All implement ``engine.notify.channel``."""

@@ -1,0 +1,1 @@
+"""Reads machines and receives telemetry: the map, checks, changes and failing requests."""

@@ -1,0 +1,1 @@
+"""The description of the monitored fleet: its services, instances and parameters."""

@@ -1,0 +1,168 @@
+"""Resolves a host name with the files, the user and the network of another process, as glibc does."""
+
+import errno
+import os
+import re
+import secrets
+import socket
+import struct
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from engine.observe.host.access import has_access
+from engine.observe.host.as_user import is_other
+from engine.observe.host.files import regular_text, status_or_none
+from engine.observe.host.namespaces import socket_in_network
+from engine.observe.host.processes import network_of, path_in_root
+from engine.observe.host.readings import reading
+from engine.observe.host.users import ACL_ATTRIBUTE, User
+
+DNS_PORT, MAX_SERVERS, MAX_DOMAINS = 53, 3, 6
+_HOSTS, _RESOLVER, _SWITCH = _FILES = ("/etc/hosts", "/etc/resolv.conf", "/etc/nsswitch.conf")
+_FAMILIES = {1: socket.AF_INET, 28: socket.AF_INET6}
+_FINAL_CODES = (0, 3)
+"""NOERROR and NXDOMAIN. After any other response, the next server is asked."""
+_KNOWN_SOURCE = re.compile(r"files|dns|myhostname|mymachines|mdns\w*")
+_NAME = re.compile(rb"[^\0\xc0-\xff]*(?:\0|[\xc0-\xff].)", re.DOTALL)
+
+
+class Resolution(NamedTuple):
+    """The addresses of a name, or the reason why there are none."""
+
+    addresses: tuple[str, ...] = ()
+    error: str = ""
+    is_certain: bool = True
+    """False if the process may get an answer, by waiting longer or from a source that was not asked."""
+
+
+def dns_query(host: str, query_id: int, record_type: int) -> bytes:
+    """Encode a recursive DNS query (RFC 1035, section 4.1)."""
+    name = b"".join(bytes([len(it)]) + it for it in host.encode().split(b".") if it)
+    return query_id.to_bytes(2) + b"\1\0\0\1\0\0\0\0\0\0" + name + bytes((0, 0, record_type, 0, 1))
+
+
+def has_answer(response: bytes) -> bool:
+    """Check whether a DNS response reports success and contains a record or was truncated."""
+    is_success = len(response) >= 12 and not response[3] & 0x0F
+    return is_success and (any(response[6:8]) or bool(response[2] & 2))
+
+
+class ProcessResolver:
+    """The resolver of one process. It runs no program or library of that process."""
+
+    def __init__(self, pid: int, user: User | None) -> None:
+        self._pid = pid
+        self._paths = {it: path_in_root(pid, it) for it in _FILES}
+        self._denied = [it for it, path in self._paths.items() if _is_denied(pid, user, path)]
+        setting = " ".join(it for row in self._rows(_SWITCH) if row[0] == "hosts:" for it in row)
+        self._sources = re.sub(r"\[.*?\]", " ", setting).split()[1:] or ["files", "dns"]
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether the calling process's own resolver has the same files and the same network."""
+        is_same = all(_identity(name) == _identity(it) for name, it in self._paths.items())
+        return is_same and not self._denied and network_of(self._pid) == network_of("self")
+
+    @property
+    def reads_hosts_file(self) -> bool:
+        """Whether the process finds the names in its ``/etc/hosts``."""
+        return "files" in self._sources and _HOSTS not in self._denied
+
+    def obstacle(self, name: str) -> str:
+        """Return the problem of the resolver's files that explains a failed lookup, or ""."""
+        is_listed = bool(self._listed(name))
+        if (needed := _HOSTS if is_listed else _RESOLVER) in self._denied:
+            return f"its user cannot read {needed}"
+        source = "files" if is_listed else "dns"
+        is_used = source in self._sources or "resolve" in self._sources
+        return "" if is_used else f"the hosts line of {_SWITCH} lacks `{source}`"
+
+    def resolve(self, name: str, timeout_s: float) -> Resolution:
+        """Look up a name, and wait up to ``timeout_s`` for each response.
+
+        Raises:
+            OSError: The process is gone, or its network cannot be entered.
+        """
+        found = Resolution(error="no source has an address for it")
+        for source in dict.fromkeys(self._sources):
+            if source == "files" and self.reads_hosts_file and (listed := self._listed(name)):
+                return Resolution(listed)
+            if source == "dns" and not (found := self._ask_servers(name, timeout_s)).error:
+                return found
+        if other := next((it for it in self._sources if not _KNOWN_SOURCE.fullmatch(it)), None):
+            return Resolution((), f"{found.error}, and `{other[:20]}` was not asked", False)
+        return Resolution(error=obstacle) if (obstacle := self.obstacle(name)) else found
+
+    def _rows(self, file: str) -> list[list[str]]:
+        is_hidden = file in self._denied and file != _HOSTS
+        lines = ("" if is_hidden else regular_text(self._paths[file]) or "").lower().splitlines()
+        return [row for it in lines if (row := it.partition("#")[0].split())]
+
+    def _listed(self, name: str) -> tuple[str, ...]:
+        return tuple(it[0] for it in self._rows(_HOSTS) if name.lower() in it[1:])
+
+    @reading("test.resolver", key=lambda self, name, _: (self._pid, name))
+    def _ask_servers(self, name: str, timeout_s: float) -> Resolution:
+        rows = self._rows(_RESOLVER)
+        servers = [it[1] for it in rows if it[1:] and it[0] == "nameserver"] or ["127.0.0.1"]
+        domains = next((it[1:] for it in reversed(rows) if it[0] in ("search", "domain")), [])
+        names = [name, *(f"{name}.{it}" for it in domains[:MAX_DOMAINS] if len(it) < 64)]
+        error, is_certain = "no name server responds", True
+        for server in servers[:MAX_SERVERS]:
+            family = socket.AF_INET6 if ":" in server else socket.AF_INET
+            try:
+                client = socket_in_network(self._pid, family, socket.SOCK_DGRAM)
+            except OSError as failure:
+                if failure.errno == errno.EAFNOSUPPORT:
+                    continue
+                raise
+            with client:
+                try:
+                    socket.inet_pton(family, server)  # connect() would look up a name.
+                    client.settimeout(timeout_s)
+                    client.connect((server, DNS_PORT))
+                    if (found := _ask(client, names)) is not None:
+                        return found
+                    error = "the name servers fail or refuse the query"
+                except (OSError, ValueError) as failure:
+                    is_certain = is_certain and not isinstance(failure, TimeoutError)
+        return Resolution((), error, is_certain)
+
+
+def _ask(client: socket.socket, names: Sequence[str]) -> Resolution | None:
+    """Return one server's answer, or None if it has failed or refused a query."""
+    is_final = True
+    for name, record_type in ((it, kind) for kind in _FAMILIES for it in names):
+        client.send(query := dns_query(name, secrets.randbits(16), record_type))
+        if has_answer(response := client.recv(512)):
+            return Resolution(tuple(_addresses(response, len(query))))
+        is_final = is_final and len(response) >= 12 and response[3] & 0x0F in _FINAL_CODES
+    return Resolution(error="the name server has no address for it") if is_final else None
+
+
+def _addresses(response: bytes, offset: int) -> Iterator[str]:
+    with suppress(struct.error, ValueError):
+        for _ in range(response[7]):
+            if (name := _NAME.match(response, offset)) is None:
+                return
+            kind, size = struct.unpack_from("!H6xH", response, name.end())
+            offset = name.end() + 10 + size
+            if kind in _FAMILIES:
+                yield socket.inet_ntop(_FAMILIES[kind], response[offset - size : offset])
+
+
+def _identity(path: str) -> tuple[int, int] | None:
+    return (found.st_dev, found.st_ino) if (found := status_or_none(path)) else None
+
+
+@reading("resolver.is_denied")
+def _is_denied(pid: int, user: User | None, path: str) -> bool:
+    root = f"/proc/{pid}/root"
+    with suppress(OSError):
+        is_public = Path(path).stat().st_mode & 0o444 == 0o444
+        if user and is_other(user) and not (is_public and ACL_ATTRIBUTE not in os.listxattr(path)):
+            relative = path.removeprefix(f"{root}/")
+            return not has_access(user, relative, os.R_OK, root)
+    return False

@@ -1,0 +1,130 @@
+"""Finds the failures of a site whose probed page works, in the errors that its application logs. No I/O."""
+
+import math
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from engine.observe.topology.model import Site
+from engine.observe.walk.errors import RELAYED, LoggedError, quoted, severe_errors
+from engine.observe.walk.inquiry import Inquiry
+from engine.observe.walk.model import (
+    NEW_S,
+    Cause,
+    ChangedFile,
+    FailedVisits,
+    LogLine,
+    Step,
+    StepResult,
+    System,
+    WalkedService,
+)
+from engine.observe.walk.relevance import stopped_store
+from engine.observe.walk.suspects import nearby_changes, suspected, unproven_cause
+
+RECENT_S, MIN_REPEATS, MAX_ERRORS, TIMESTAMP_SLACK_S = 60, 3, 3, 1
+_UNPARSABLE_CODE = re.compile(r"Parse error|\b(?:Syntax|Indentation)Error\b(?!.*JSON)")
+_ABSENT_CODE = re.compile(
+    r"\b(?:Import|ModuleNotFound|Load)Error\b|(?:Class|Interface|Trait) \S+ not found"
+    r"|Failed opening required|Cannot find (?:module|package)|Call to undefined function"
+    r"|\bTemplate(?:NotFound|DoesNotExist)\b"
+)
+_CODE_FILE = re.compile(r"\.(?:php|inc|pyc?|rb|erb|[cm]?js|ts|so|twig|tpl|html)$")
+_QUOTED = re.compile(r"""["']|[a-z]Error: """)
+"""What follows may be a visitor's text, which another error repeats."""
+_SERVER_NAME = re.compile(r", server: ([^\s,]+), request: ")
+
+
+class LoggedFailure(NamedTuple):
+    """An error of an application, with its suspected cause."""
+
+    cause: Cause
+    is_outage: bool
+    """Whether the error must fail every request that gets as far."""
+
+
+def logged_failure(
+    site: Site,
+    services: Mapping[str, WalkedService],
+    system: System,
+    inquiry: Inquiry,
+    visits: FailedVisits | None,
+) -> LoggedFailure | None:
+    """Return an error that a backend keeps logging, or one that shows broken code after a failed visit.
+
+    Many applications send their error page with the status 200.
+    """
+    for service in (services[it] for it in site.callees if it in services):
+        lines = _recent_lines(site, service, system) if service.is_running else []
+        errors = [it for it in _errors(lines) if not _is_of_other_site(site, service, it[0])]
+        errors.sort(key=lambda it: (not _is_unloadable(it[0]), -it[1]))
+        for error, count in errors[:MAX_ERRORS]:
+            is_repeated, is_unloadable = count >= MIN_REPEATS, _is_unloadable(error)
+            if not (is_repeated or (is_unloadable and visits is not None)):
+                continue
+            verb = "keeps logging" if is_repeated else "logs"
+            step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
+            if not is_unloadable and (store := stopped_store(error, services)):
+                inquiry.steps.append(step)
+                cause = suspected(inquiry.ask(store))
+                return LoggedFailure(cause, is_outage=True) if cause is not None else None
+            changes = nearby_changes(service, error, system)
+            is_broken = is_unloadable and _has_broken(changes, error, visits)
+            if (is_broken or is_repeated) and _has_recurred(service, error, lines, changes, system):
+                inquiry.steps.append(step)
+                cause = unproven_cause(service, error, system)
+                return LoggedFailure(cause, is_broken) if cause is not None else None
+    return None
+
+
+def _errors(lines: Iterable[LogLine], span_s: float = RECENT_S) -> list[tuple[LoggedError, int]]:
+    return severe_errors([it.text for it in lines if it.age_s <= span_s])
+
+
+def _recent_lines(site: Site, service: WalkedService, system: System) -> Sequence[LogLine]:
+    """Return a backend's own lines or, if they have no error, those that the proxy relayed for this site."""
+    own = system.recent_lines(service.name)
+    if _errors(own) or not service.directories:
+        return own
+    relayed = (it for it in system.recent_lines(site.proxy) if RELAYED.search(it.text))
+    named = ((it, _SERVER_NAME.search(it.text)) for it in relayed)
+    return [it for it, server in named if server is None or server[1] in site.host_names]
+
+
+def _is_of_other_site(site: Site, service: WalkedService, error: LoggedError) -> bool:
+    """Check whether an error arose in the scripts of another site that the same service runs."""
+    own = {it.directory for it in site.routes}
+    inside = {it for it in service.directories if f"{it.rstrip('/')}/" in error.line}
+    return bool(inside) and not inside & own
+
+
+def _is_unloadable(error: LoggedError) -> bool:
+    _, _, relayed = error.line.partition("PHP message: ")
+    line = relayed or error.line
+    found = _UNPARSABLE_CODE.search(line) or _ABSENT_CODE.search(line)
+    return found is not None and not _QUOTED.search(line[: found.start()])
+
+
+def _has_broken(
+    changes: Sequence[ChangedFile], error: LoggedError, visits: FailedVisits | None
+) -> bool:
+    """Check whether a new change explains why code cannot be loaded."""
+    new = [it for it in changes if it.age_s < NEW_S]
+    # A scanner requests scripts that cannot run on their own, and so never worked.
+    is_needed = bool(_UNPARSABLE_CODE.search(error.line)) or bool(visits and visits.has_worked)
+    return any(it.is_missing or (is_needed and _CODE_FILE.search(it.path)) for it in new)
+
+
+def _has_recurred(
+    service: WalkedService,
+    error: LoggedError,
+    lines: Sequence[LogLine],
+    changes: Sequence[ChangedFile],
+    system: System,
+) -> bool:
+    """Check whether an error was logged after the newest change, which may have repaired it."""
+    changed_s = min((it.age_s for it in changes), default=math.inf)
+    # A crash loop logs its error until the moment of the repair. A pool of scripts has none.
+    started_s = RECENT_S if service.directories else system.uptime_s(service.name)
+    since = _errors(lines, min(RECENT_S, started_s, changed_s + TIMESTAMP_SLACK_S))
+    return any(it.key == error.key for it, _ in since)

@@ -1,0 +1,37 @@
+"""Tests the firewall between the visitors and a site, for each IP version that they use."""
+
+from collections.abc import Collection, Sequence
+from ipaddress import ip_address
+
+from engine.observe.changes.read.machine.firewall import has_program, would_load_nftables
+from engine.observe.host.processes import local_addresses
+from engine.observe.topology.model import Site
+from engine.observe.walk.inbound import describe_inbound, unread_firewall
+from engine.observe.walk.model import FirewallTest
+from engine.observe.walk.read.firewall import TableCache, inbound_passage
+
+
+def check_visitor_firewall(
+    site: Site, pid: int, named: Sequence[str], proxy_ports: Collection[int], known: TableCache
+) -> FirewallTest:
+    """Test the rules before the proxy ``pid``. ``named`` has the addresses of the site's host name."""
+    own = [it for it in local_addresses(pid) if not ip_address(it).is_link_local]
+    if site.address is None or not own:
+        return FirewallTest()
+    if not (would_load_nftables() or has_program("nft") or has_program("iptables-save")):
+        # Such a machine hardly has rules, so the site's state does not depend on this.
+        return unread_firewall("neither nft nor iptables is installed")._replace(summary="")
+    direct = sorted((it for it in named if it in own), key=lambda it: ip_address(it).is_global)
+    hosts = {
+        ":" in it: it
+        for it in direct or [site.address.host if site.address.host in own else own[0]]
+    }
+    try:
+        results = {
+            it: inbound_passage(pid, it, site.address.port, proxy_ports, known)
+            for it in hosts.values()
+        }
+    except (OSError, ValueError) as error:
+        return unread_firewall(str(error))
+    reached = [it for it in named if it in own or it in local_addresses("self")]
+    return describe_inbound(site, results, reached)

@@ -1,0 +1,1 @@
+"""What leaves the engine for people: notifications and the web interface."""

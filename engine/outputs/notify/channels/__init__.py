@@ -1,0 +1,1 @@
+"""The notification channels, one per module. All implement ``engine.outputs.notify.channel``."""

@@ -1,0 +1,794 @@
+"""Text for an incident summary: what failed, what was done and how it ended. No I/O."""
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+
+from msgspec.structs import replace
+
+from engine.consensus.state_machine.state import IncidentStatus
+from engine.core.quantities import format_time_span, pluralize
+from engine.core.truncate import first_clause
+from engine.core.types import ChangeInitiator, ChangeKind, ChangeVerdict, CitationKind, FaultKind
+from engine.observe.checks import wording
+from engine.observe.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS
+from engine.observe.fleet.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
+from engine.observe.fleet.manifest import EXTERNAL_CALLER
+from engine.observe.telemetry.check_results import TRAFFIC_PREFIX
+from engine.observe.telemetry.known_causes import CAUSES
+from engine.outputs.summary.actions import actor_name
+from engine.outputs.summary.builder import is_about_database
+from engine.outputs.summary.change_text import (
+    KIND_NAMES,
+    as_one_change,
+    change_statement,
+    shared_edits,
+)
+from engine.outputs.summary.findings import (
+    failing_routes,
+    failing_sites,
+    is_symptom,
+    sites_with_error_page,
+)
+from engine.outputs.summary.impact import MIN_IMPACT_PERMILLE
+from engine.outputs.summary.model import (
+    ExitKind,
+    ExternalAlert,
+    IncidentAction,
+    IncidentSummary,
+    PagingEvent,
+    PrecedingChange,
+    SuspectedCause,
+    UserImpact,
+)
+from engine.outputs.summary.phrases import (
+    CAUSE_PHRASES,
+    CLIENT_LOGIN_PHRASE,
+    DATABASE_LOGIN_PHRASE,
+    FAULT_PHRASES,
+    LEAK_PHRASES,
+    in_tense,
+    join_with_and,
+    resolution_name,
+)
+from engine.outputs.summary.walks import leading_walk
+from engine.outputs.summary.what_changed import LAST_CHANGES_MS
+
+MAX_QUOTED_NOTES = 2
+MAX_SITES_NAMED = 3
+NEARLY_ALL_PERMILLE = 950
+MAX_LAST_CHANGES, LATE_CHANGE_MS = 2, 15_000
+MINUTE_MS, HOUR_MS = 60_000, 3_600_000
+BLAMED_LABEL, CHANGES_LABEL = "Blamed change", "Recent changes"
+COMPARISON_LABEL = "Comparison"
+_HOST_NAME = re.compile(r"(?:[a-z\d-]{1,63}\.){1,8}[a-z]{2,63}[ :,]")
+_IDENTIFIER = re.compile(r"[\d_→]")
+_CAUSE_UNKNOWN = "cause unknown"
+_NOT_CRASHES = frozenset(
+    kind.value
+    for kind, it in FINDING_EXPLANATIONS.items()
+    if not (it.is_symptom or it.restart_may_mend)
+)
+_FAILED_CALLS = frozenset({FaultKind.ERRORS, FaultKind.HANG, FaultKind.SLOW})
+_EXIT_PHRASES: dict[ExitKind | None, str] = {
+    ExitKind.STOPPED: "{} [is|was] not running because it was stopped",
+    ExitKind.NOT_RUNNING: "{} [is|was] not running",
+}
+_SPECIFIC_FAULT_KINDS = frozenset(
+    {FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS, FaultKind.UNREACHABLE, FaultKind.OVERLOADED}
+)
+"""Fault kinds that are more informative than the cause found in a log line."""
+_OPEN_STATUS_TEXTS = {
+    IncidentStatus.CLAIMED: "Only one agent has detected it so far.",
+    IncidentStatus.HANDED_OVER: (
+        "Incident Commander has no more fixes to try and escalated the incident, which is "
+        "still open."
+    ),
+    IncidentStatus.TAKEN_OVER: "An operator has taken over the incident, which is still open.",
+    IncidentStatus.OBSERVED: (
+        "Incident Commander has a fix, but the policy is observe-only. The incident is still open."
+    ),
+    IncidentStatus.AWAITING_APPROVAL: "A fix is waiting for approval. The incident is still open.",
+}
+_FROZEN = (
+    "Incident Commander applies no fixes while automation is frozen. The incident is still open."
+)
+_ESCALATED_WITHOUT_FIX = (
+    "Incident Commander applied no fix and escalated the incident, which is still open."
+)
+
+
+def capitalize_first(text: str, names: Iterable[str] = ()) -> str:
+    """Return ``text`` with its first letter in upper case, unless it begins with a name.
+
+    A name is a host name, a word with a digit, an underscore or an arrow, or one of ``names``.
+    """
+    first = _first_word(text)
+    if _HOST_NAME.match(text) or _IDENTIFIER.search(first):
+        return text
+    return text if first in map(_first_word, names) else text[:1].upper() + text[1:]
+
+
+def _first_word(text: str) -> str:
+    return text.partition(" ")[0].rstrip(":,").removesuffix("'s")
+
+
+# --- the problem ----------------------------------------------------------------------------------
+
+
+def logged_cause_id(cause: SuspectedCause) -> str:
+    """Return the ID of the cause found in the service's log, such as ``disk-full``.
+
+    Return "" if the diagnosed fault kind, such as a bad deployment, is more informative, or if the
+    orchestrator says why the service hangs.
+    """
+    if cause.kind is FaultKind.HANG and cause.complaint and cause.finding is None:
+        return ""
+    return "" if cause.kind in _SPECIFIC_FAULT_KINDS and cause.finding is None else cause.told
+
+
+def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
+    """Describe a cause, such as ``payments cannot log in to its database``.
+
+    ``release`` is the version that is named if the cause is a bad deployment.
+    """
+    text = _describe_fault(cause, over=over, release=release)
+    is_whole = cause.finding or cause.walked or cause.is_requested_undo
+    if is_whole or not cause.complaint or cause.complaint_kind == CitationKind.STOP:
+        return text
+    return f"{text}: {cause.complaint}"
+
+
+def _describe_fault(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
+    """Describe a cause without the problem that its orchestrator reports."""
+    if cause.finding is not None:
+        return cause.finding.statement
+    if cause.walked is not None:
+        return cause.walked.statement.rstrip(".")
+    if cause.is_requested_undo:
+        return f"an operator requested the undo of a change of {cause.name}"
+    if cause.complaint_kind == CitationKind.STOP:
+        return f"{cause.name} was stopped and not started again"
+    leak = LEAK_PHRASES.get(cause.resource) if cause.kind is FaultKind.LEAK else None
+    phrase = CAUSE_PHRASES.get(logged_cause_id(cause), leak or FAULT_PHRASES[cause.kind])
+    if is_about_database(cause):
+        phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
+    if phrase == FAULT_PHRASES[FaultKind.CRASH] and cause.complaint_kind in _NOT_CRASHES:
+        phrase = "{} [is|was] unavailable"  # No container has exited.
+    if phrase == FAULT_PHRASES[FaultKind.CRASH]:
+        phrase = _EXIT_PHRASES.get(cause.exit_kind, phrase)
+    if cause.complaint_kind == OrchestratorFindingKind.SHUTS_OUT and cause.kind in _FAILED_CALLS:
+        phrase = FAULT_PHRASES[FaultKind.UNREACHABLE]  # No request arrives at the pods.
+    if phrase == FAULT_PHRASES[FaultKind.BAD_DEPLOY] and (cause.complaint or cause.exit_kind):
+        phrase = "the new release of {} [fails|failed]"  # What does not run returns nothing.
+    if phrase == FAULT_PHRASES[FaultKind.BAD_DEPLOY] and cause.is_left_behind:
+        phrase = "{} still [runs|ran] a release that was undone for other services"
+    if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
+        phrase, release = (
+            f"{{}} [fails|failed] after a change of {KIND_NAMES[cause.change_kind]}",
+            "",
+        )
+    version = f" ({release})" if release and cause.kind is FaultKind.BAD_DEPLOY else ""
+    return in_tense(phrase, over=over).format(f"{cause.name}{version}")
+
+
+def describe_problem(account: IncidentSummary) -> str:
+    """Describe the problem: the root cause if it is known, otherwise the symptom."""
+    if account.cause is not None:
+        return _describe_cause(account, account.cause, over=account.is_over)
+    if account.declared_title:
+        return _observed_symptom(account) or account.declared_title
+    return _observed_symptom(account) or f"{_assumed_symptom(account)}; {_CAUSE_UNKNOWN}"
+
+
+def is_about_unnamed_alert(account: IncidentSummary) -> bool:
+    """Check whether ``describe_problem`` has only an alert without its name to describe."""
+    if account.cause is not None or account.finding is not None or account.alerts:
+        return False
+    return any(it.is_alert for it in account.anomalies[:1])
+
+
+def _describe_cause(account: IncidentSummary, cause: SuspectedCause, *, over: bool) -> str:
+    own = [it for it in account.changes if it.service == cause.service]
+    blamed = [it for it in own if it.is_blamed]
+    # A release after the start of the incident is an attempt to fix it.
+    earlier = [it for it in own if it.is_release and it.at_ms <= account.since_ms]
+    releases = sorted(
+        (it for it in blamed or earlier or own if it.is_release), key=lambda it: it.at_ms
+    )
+    return broke(cause, over=over, release=releases[-1].new if releases else "")
+
+
+def _observed_symptom(account: IncidentSummary, *, has_share: bool = True) -> str:
+    """Describe the incident's first finding, its alerts or its first anomaly; "" if it has none."""
+    if account.finding is not None:
+        return account.finding.statement
+    if account.alerts:
+        return describe_alerts(account.alerts, over=account.is_over)
+    return next((it.current if has_share else it.plain for it in account.anomalies), "")
+
+
+def symptom_texts(summary: IncidentSummary, first: str = "") -> list[str]:
+    """Describe the anomalies, beginning with those of the service ``first``.
+
+    Named alerts are left out. So are the agents' first measurements, if the impact has a current one.
+    """
+    found = sorted(summary.anomalies, key=lambda it: not first or it.service != first)
+    has_impact = bool(describe_impact(summary))
+    return [
+        it.plain if has_impact else it.full for it in found if not (it.is_alert and summary.alerts)
+    ]
+
+
+def _assumed_symptom(account: IncidentSummary) -> str:
+    """Describe an incident of which only the affected service is known."""
+    if account.subject == EXTERNAL_CALLER:
+        return describe_failure(account.subject, over=account.is_over)
+    return f"{account.subject_name} {'was' if account.is_over else 'is'} unhealthy"
+
+
+def describe_alerts(alerts: Sequence[ExternalAlert], *, over: bool) -> str:
+    """Describe external alerts, such as ``the alert “HighErrorRate” about payments is firing``."""
+    first, *more = alerts
+    others = f" and {len(more)} more" if more else ""
+    fires = in_tense(f"[{'are' if more else 'is'} firing|fired]", over=over)
+    # The alert name may contain brackets, so it must not go through ``in_tense``.
+    return f"the alert “{first.name}” about {first.service}{others} {fires}"
+
+
+def format_user_share(permille: int) -> str:
+    """Format a share of requests, such as ``40%``.
+
+    From 10% on it is rounded to tens, so that a notification is not edited on every measurement.
+    """
+    if permille >= NEARLY_ALL_PERMILLE:
+        return "nearly 100%"
+    if permille < 10:
+        return "less than 1%"
+    return f"{10 * round(permille / 100) if permille >= 95 else round(permille / 10)}%"
+
+
+def format_impact_share(felt: UserImpact) -> str:
+    """Format the share of failed requests, such as ``40%`` or ``at least 30%``. A lower bound is rounded down."""
+    if not felt.is_lower_bound or not 10 <= felt.permille < NEARLY_ALL_PERMILLE:
+        return format_user_share(felt.permille)
+    return f"at least {10 * (felt.permille // 100) or felt.permille // 10}%"
+
+
+def describe_what_fails(felt: UserImpact, *, over: bool) -> str:
+    """Return a phrase such as ``user requests fail``, which names the probes if only they failed."""
+    if felt.is_probe_only:
+        return f"probes of the user-facing URL {'failed' if over else 'fail'}"
+    return describe_failure(felt.subject, over=over)
+
+
+def request_name(subject: str) -> str:
+    """Name the requests that the SLO covers: ``checkout requests``, or ``user requests``."""
+    return f"{'user' if subject in (EXTERNAL_CALLER, '') else subject} requests"
+
+
+def describe_failure(subject: str, *, over: bool) -> str:
+    """Return a phrase such as ``checkout requests fail`` or ``user requests failed``."""
+    return f"{request_name(subject)} {'failed' if over else 'fail'}"
+
+
+def describe_impact(account: IncidentSummary) -> str:
+    """Describe the user impact, such as ``40% of checkout requests fail``; "" if none is known."""
+    felt = account.felt
+    if not felt.subject or felt.is_kept:
+        return ""
+    if _has_recovered(account):
+        return f"{request_name(felt.subject)} succeed again"
+    has_share = felt.permille >= MIN_IMPACT_PERMILLE and not felt.is_probe_only
+    share = f"{format_impact_share(felt)} of " if has_share else ""
+    # If nearly all fail, so do those of the named sites. Other sites may work, and have no access log.
+    if has_share and felt.permille < NEARLY_ALL_PERMILLE and _is_share_of_all_sites(account):
+        felt = replace(felt, subject="all monitored")
+    lasted = (
+        f" for {format_time_span(felt.lasted_ms)}" if felt.lasted_ms and account.is_over else ""
+    )
+    return f"{share}{describe_what_fails(felt, over=account.is_over)}{lasted}"
+
+
+def _is_share_of_all_sites(account: IncidentSummary) -> bool:
+    """Check whether a share of user requests would be mistaken for that of the sites in the headline."""
+    return account.felt.subject == EXTERNAL_CALLER and bool(affected_sites(account))
+
+
+def _has_recovered(account: IncidentSummary) -> bool:
+    """Check whether user requests succeed again although the incident is still open."""
+    return bool(account.felt.well_since_ms) and not account.is_over
+
+
+def headline(account: IncidentSummary) -> str:
+    """Return the incident's headline: the user impact, then the problem.
+
+    Example: ``40% of checkout requests fail: payments cannot log in to its database``. A declared
+    incident begins with its title.
+    """
+    names = service_names(account)
+    observed = capitalize_first(_observed_headline(account), names)
+    if not account.declared_title:
+        return _with_sites(account, observed)
+    is_observed = account.cause or describe_impact(account) or _observed_symptom(account)
+    title = f"{capitalize_first(account.declared_title, names)} (declared by {account.declared_by})"
+    return f"{title}. {observed}" if is_observed else title
+
+
+def short_headline(account: IncidentSummary) -> str:
+    """Return one short sentence on what is broken, for screens that show the impact and cause below.
+
+    Example: ``The filesystem /var/lib/postgresql of db is full``.
+    """
+    if account.declared_title:
+        return capitalize_first(account.declared_title, service_names(account))
+    return _with_sites(account, _short_problem(account))
+
+
+def affected_sites(account: IncidentSummary) -> list[str]:
+    """Return the host names of the sites that the incident is known to affect."""
+    logged = sorted({it.site for it in account.findings} - {""})
+    known = failing_sites(account.findings) or logged or account.down_sites or [account.site]
+    return [it for it in known if "." in it]
+
+
+def _with_sites(account: IncidentSummary, text: str) -> str:
+    """Begin a headline with the host names of the affected sites."""
+    names = affected_sites(account)
+    if not names:
+        return text
+    if not any(map(str.isupper, text.partition(" ")[0][1:])):
+        text = text[0].lower() + text[1:]
+    if len(names) == 1 and text.startswith(names[0]):
+        return text
+    if text.removesuffix(" is down") in names and set(names) <= set(down_site_names(account)):
+        return f"{name_sites(names)} are down"
+    return f"{name_sites(names)}: {text}"
+
+
+def _short_problem(account: IncidentSummary) -> str:
+    cause, names = account.cause, service_names(account)
+    if cause is None:
+        if account.finding is not None:
+            return capitalize_first(account.finding.short_statement, names)
+        symptom = first_clause(_observed_symptom(account, has_share=False))
+        return capitalize_first(symptom or _assumed_symptom(account), names)
+    if cause.finding is not None:
+        return capitalize_first(cause.finding.short_statement, names)
+    found = account.finding
+    if found is not None and found.service == cause.service and _is_vague(cause):
+        return capitalize_first(found.short_statement, names)
+    text = _describe_fault(cause, over=account.is_over or _has_recovered(account))
+    is_fact = cause.is_confirmed or cause.is_requested_undo or is_observed_crash(cause)
+    return capitalize_first(text, names) + ("" if is_fact else " (suspected)")
+
+
+def _is_vague(cause: SuspectedCause) -> bool:
+    """Check whether ``cause`` is only a suspected category, which a check's finding describes better."""
+    is_category = cause.kind in (FaultKind.BACKLOG, FaultKind.USED_UP)
+    return is_category and not (cause.is_confirmed or cause.told or cause.walked)
+
+
+def is_observed_crash(cause: SuspectedCause) -> bool:
+    """Check whether ``cause`` says only that a service crashed, and its orchestrator reports that exit.
+
+    The crash is then a fact, even if it is not yet confirmed as the incident's cause.
+    """
+    is_explained = logged_cause_id(cause) or cause.change_kind or cause.walked
+    is_crash = cause.kind is FaultKind.CRASH and cause.exit_kind is ExitKind.CRASHED
+    return is_crash and not is_explained
+
+
+def service_names(account: IncidentSummary | None) -> list[str]:
+    """Return the names of the services with which a sentence about an incident may begin."""
+    if account is None:
+        return []
+    return [
+        account.subject_name,
+        account.felt.subject,
+        *account.anomalous_services,
+        *(it.name for it in account.suspects),
+        *(it.service for it in account.findings),
+        # A finding is a sentence already, so only a name is in lower case at its start.
+        *(_first_word(it.summary) for it in account.findings),
+        *(it.service for it in account.alerts),
+    ]
+
+
+def _observed_headline(account: IncidentSummary) -> str:
+    impact, cause = describe_impact(account), account.cause
+    if cause is not None and cause.finding is not None:
+        confirmed = f"Cause (confirmed): {cause.finding.statement}"
+        return ". ".join(filter(None, (impact, confirmed)))
+    if impact and _has_recovered(account):
+        # The fault may be fixed already, so the headline must not state that it still exists.
+        if cause is None or cause.is_requested_undo:
+            return f"{impact}; the cause of the failure is unknown"
+        why = _describe_cause(account, cause, over=True)
+        status = "" if cause.is_confirmed else " (suspected)"
+        return f"{impact}; they failed because {why}{status}"
+    if cause is not None:
+        status = "" if cause.is_confirmed or cause.is_requested_undo else " (suspected)"
+        return ": ".join(filter(None, (impact, describe_problem(account)))) + status
+    if account.finding is not None and account.finding.check.startswith((TRAFFIC_PREFIX, "site.")):
+        impact = ""  # The finding has its own share of failed requests.
+    # Two different percentages in one line would seem to contradict each other.
+    seen = ": ".join(filter(None, (impact, _observed_symptom(account, has_share=not impact))))
+    if account.finding is not None and account.finding.check in WORK_CHECK_IDS and not impact:
+        jobs = [it.object.name for it in account.findings[1:] if it.check in JOB_CHECK_IDS]
+        return f"{seen}. Also failing: {wording.listed(jobs)}" if jobs else seen
+    # A weak suspect is listed in the notification's body, but is not worth a headline.
+    has_lead = account.suspects or (account.finding and not is_symptom(account.finding))
+    walk = leading_walk(account.findings)
+    verdict = "cause not confirmed" if has_lead or (walk and walk.cause) else _CAUSE_UNKNOWN
+    return f"{seen or _assumed_symptom(account)}; {verdict}"
+
+
+def summary_text(account: IncidentSummary, noticed: str = "") -> str:
+    """Summarize the whole incident in a few sentences: headline, response and outcome."""
+    felt = account.felt
+    kept = f"; {describe_no_impact(felt)}" if felt.is_kept else ""
+    return f"{headline(account)}{kept}. {describe_response(account, noticed)}"
+
+
+def describe_no_impact(felt: UserImpact) -> str:
+    """Return a phrase such as ``no user impact was measured: 3 probes succeeded``."""
+    return ": ".join(filter(None, ("no user impact was measured", felt.evidence)))
+
+
+def describe_losses(account: IncidentSummary) -> str:
+    """Describe the failed user requests or the downtime, or return "" if neither was measured."""
+    losses = _measured_losses(account)
+    if losses and not sites_with_error_page(account.findings):
+        return losses
+    return "; ".join(filter(None, (losses, describe_site_outage(account))))
+
+
+def down_site_names(account: IncidentSummary) -> list[str]:
+    """Return the incident's sites that are or were down."""
+    return failing_sites(account.findings) or list(account.down_sites)
+
+
+def name_sites(names: Sequence[str]) -> str:
+    """Join the names of sites, of which only the first few are listed."""
+    more = ["other sites"] if len(names) > MAX_SITES_NAMED else []
+    return join_with_and([*names[:MAX_SITES_NAMED], *more])
+
+
+def describe_site_outage(account: IncidentSummary, *, is_total_expected: bool = True) -> str:
+    """Describe the outage of sites whose failed visits were not counted; "" if there is none."""
+    hidden, down = sites_with_error_page(account.findings), down_site_names(account)
+    names = hidden if hidden and account.felt.subject else down
+    if not names:
+        return ""
+    verb = in_tense("[are|were]" if names[1:] else "[is|was]", over=account.is_over)
+    has_time = account.sites_down_ms and len(down) == 1
+    lasted = f" for {format_time_span(account.sites_down_ms)}" if has_time else ""
+    uncounted = "; there is no total of the failed visits" if is_total_expected else ""
+    if hidden == names:
+        uncounted = ", with an error page that access logs count as a success"
+    return f"{name_sites(names)} {verb} down{lasted}{uncounted}"
+
+
+def _measured_losses(account: IncidentSummary) -> str:
+    felt = account.felt
+    if felt.is_kept:
+        return describe_no_impact(felt)
+    if felt.is_counted and not felt.asked:
+        return f"at least {felt.failed:,} user requests failed"
+    if felt.is_counted:
+        share = f"{felt.permille / 10:.3g}%" if felt.permille else "less than 0.1%"
+        least = "at least " if felt.is_lower_bound else ""
+        whose = "monitored" if _is_share_of_all_sites(account) else "user"
+        return f"{least}{felt.failed:,} of {felt.asked:,} {whose} requests failed ({share})"
+    if felt.failed:
+        of_all = f" of {format_approximate(felt.asked)}" if felt.asked else ""
+        return f"about {format_approximate(felt.failed)}{of_all} user requests failed"
+    if felt.subject and felt.lasted_ms:
+        lasted = format_time_span(felt.lasted_ms)
+        return (
+            f"{describe_what_fails(felt, over=True)} for {lasted}; the failed requests were not "
+            "counted"
+        )
+    return ""
+
+
+def describe_suspect(cause: SuspectedCause, *, over: bool) -> str:
+    """Describe a cause with its status, such as ``payments crashed (suspected)``."""
+    if cause.is_requested_undo:
+        return broke(cause, over=over)
+    return f"{broke(cause, over=over)} ({'confirmed' if cause.is_confirmed else 'suspected'})"
+
+
+# --- actions and outcome --------------------------------------------------------------------------
+
+
+def describe_actions(account: IncidentSummary) -> str:
+    """List the attempted fixes, in order, naming the actor unless it was the swarm."""
+    fixes = (_action_with_actor(it) for it in account.deeds if not it.is_coincident)
+    return join_with_and(list(dict.fromkeys(fixes)))
+
+
+def _action_with_actor(it: IncidentAction) -> str:
+    return it.text if it.by is ChangeInitiator.SWARM else f"{actor_name(it.by)} {it.text}"
+
+
+def describe_response(account: IncidentSummary, noticed: str = "") -> str:
+    """Describe the response to the incident and its outcome in a few sentences.
+
+    ``noticed`` is the formatted time that the swarm took to detect the incident.
+    """
+    if account.status == IncidentStatus.UNFOUNDED:
+        return "Only one agent detected it, so it was closed as a false alarm."
+    if account.action_result:
+        losses = describe_losses(account) if account.felt.failed else ""
+        return " ".join(f"{capitalize_first(it)}." for it in (account.action_result, losses) if it)
+    return _describe_handling(account, noticed)
+
+
+def _describe_handling(account: IncidentSummary, noticed: str) -> str:
+    own = [it for it in account.deeds if it.by is ChangeInitiator.SWARM]
+    others = [it for it in account.deeds if not (it in own or it.is_coincident)]
+    helped = _join_action_texts([it for it in own if it.helped])
+    in_vain = [it for it in own if it.helped is False and not it.was_refused]
+    unclear = [it for it in own if it.helped is None and not it.was_refused]
+    refused = [it for it in own if it.was_refused]
+    said = [f"“{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]]
+    found = []
+    if account.frozen_ms and not account.is_frozen:
+        found.append(f"A freeze blocked automatic fixes for {format_time_span(account.frozen_ms)}.")
+    if refused:
+        why = f": {refused[-1].why}" if refused[-1].why else ""
+        found.append(
+            f"Incident Commander {_join_action_texts(refused)}, but that did not run{why}."
+        )
+    if in_vain:
+        found.append(
+            f"Incident Commander {_join_action_texts(in_vain)}, which did not help: "
+            f"{in_vain[-1].why}."
+        )
+    if helped:
+        noticed = (
+            f"detected the failure after {noticed} and "
+            if noticed and not account.declared_by
+            else ""
+        )
+        is_alone = not (in_vain or refused or said or account.looked_after_by)
+        found.append(
+            f"Incident Commander {noticed}{helped} "
+            f"{_describe_authorization(account, is_alone=is_alone)}."
+        )
+    elif unclear:
+        why = unclear[-1].why
+        doubt = f"; it is unknown whether that helped, because {why}" if why else ""
+        found.append(f"Incident Commander {_join_action_texts(unclear)}{doubt}.")
+    people = list(account.looked_after_by) if account.is_over and not helped else []
+    if people:
+        found.append(f"{capitalize_first(join_with_and(people))} responded to the incident.")
+    if others:
+        found.append(
+            f"{capitalize_first(join_with_and(with_repeat_counts(map(_action_with_actor, others))))}."
+        )
+    if said:
+        found.append(f"Notes: {join_with_and(said)}.")
+    if not account.is_over:
+        found.append(_describe_open_status(account, was_tried=bool(own)))
+    else:
+        if not helped:
+            repairs = _describe_last_changes(account)
+            is_somebodys = bool(others or said or people or repairs)
+            found += repairs
+            found.append(_describe_ending(account, is_somebodys=is_somebodys, was_tried=bool(own)))
+        # Report the count only after the incident, because a rising count would keep changing the
+        # notifications.
+        if account.felt.failed and not account.felt.is_kept:
+            found.append(f"{capitalize_first(describe_losses(account))}.")
+    return " ".join((*found, *_describe_coincident(account)))
+
+
+def _describe_last_changes(account: IncidentSummary) -> list[str]:
+    """Return a sentence about the logged changes that somebody made just before the recovery, if any."""
+    if account.what_changed is None or account.is_unverified or account.is_removed:
+        return []
+    served_ms = account.served_ms or account.ended_ms
+    changes = [
+        it
+        for it in account.what_changed.others
+        if not it.is_undo and it.verdict != ChangeVerdict.UNHEALTHY and it.at_ms > account.since_ms
+        # A change is dated when it is observed, and the last failed request may precede it.
+        if served_ms - LAST_CHANGES_MS <= it.live_ms and it.at_ms <= served_ms + LATE_CHANGE_MS
+    ]
+    edits = map(as_one_change, shared_edits(changes)[:MAX_LAST_CHANGES])
+    texts = [f"{change_statement(it)} (change {it.short_id})" for it in edits]
+    return [f"Changed just before the recovery: {'; '.join(texts)}."] if texts else []
+
+
+def _describe_coincident(account: IncidentSummary) -> list[str]:
+    actions = with_repeat_counts(_action_with_actor(it) for it in account.deeds if it.is_coincident)
+    return (
+        [f"Meanwhile, {join_with_and(actions)}; nothing shows that this helped."] if actions else []
+    )
+
+
+def _describe_authorization(account: IncidentSummary, *, is_alone: bool) -> str:
+    """Return the words that say who approved the swarm's fix or unfroze automation for it.
+
+    If nobody had to, the words are "automatically".
+    """
+    if account.approved_by:
+        return f"after {account.approved_by} approved"
+    if account.thawed_by:
+        return f"after {account.thawed_by} unfroze automation"
+    return f"automatically{', so nobody had to act' if is_alone else ''}"
+
+
+def _describe_open_status(account: IncidentSummary, *, was_tried: bool) -> str:
+    """Return a sentence about the status of an open incident and who must act next."""
+    status = IncidentStatus(account.status)
+    if account.is_frozen:
+        return _FROZEN
+    if status is IncidentStatus.HANDED_OVER and account.closes_itself:
+        return "The incident of a manual action stays open until the agents see a healthy service."
+    if status is IncidentStatus.HANDED_OVER and account.declared_by:
+        return "The incident was declared, so it stays open until an operator resolves it."
+    if status is IncidentStatus.HANDED_OVER and not was_tried:
+        return _ESCALATED_WITHOUT_FIX
+    return _OPEN_STATUS_TEXTS.get(status, "Incident Commander is working on it.")
+
+
+def format_approximate(count: int) -> str:
+    """Format an estimated count, rounded to two significant digits."""
+    unit = 10 ** max(0, len(str(count)) - 2)
+    return f"{round(count / unit) * unit:,}"
+
+
+def _describe_ending(account: IncidentSummary, *, is_somebodys: bool, was_tried: bool) -> str:
+    is_only_closed = account.ended_as or account.is_removed
+    lasted_ms = (replace(account, served_ms=0) if is_only_closed else account).lasted_ms
+    took = f" after {format_time_span(lasted_ms)}" if lasted_ms else ""
+    if account.ended_as:
+        return f"An operator closed the incident as {resolution_name(account.ended_as)}{took}."
+    if account.is_removed:
+        return f"The incident was closed{took} because the service was removed."
+    if account.is_unverified:
+        return (
+            f"The incident was closed{took} without evidence of a recovery. The fault may remain."
+        )
+    if is_somebodys:
+        return f"The incident was resolved{took}."
+    if account.was_handed_over:
+        return f"Incident Commander had escalated the incident. It was resolved{took}."
+    if account.status == IncidentStatus.UNAIDED or was_tried:
+        return (
+            f"The incident was resolved{took}, by itself or by a manual fix that nobody recorded."
+        )
+    return f"The failure stopped{took} without any action by Incident Commander."
+
+
+def follow_up_task(account: IncidentSummary) -> str:
+    """Return the manual fix that may still be needed after the incident has ended.
+
+    The result is empty if an action helped, a person closed the incident, or no fix is known.
+    It is also empty for a cause that a check confirmed, because that check has seen it end.
+    After an undo, it is what must be corrected so that the change does not come back.
+    """
+    if account.is_removed:
+        return ""
+    if account.is_over and account.what_changed is not None and account.what_changed.reminders:
+        return " ".join(account.what_changed.reminders).removesuffix(".")
+    if account.is_unverified:
+        return f"Test {join_with_and(failing_routes(account.findings) or ['what failed'])} yourself"
+    cause = account.cause
+    if (
+        not account.is_over
+        or account.ended_as
+        or cause is None
+        or cause.finding is not None
+        or any(it.helped for it in account.deeds)
+    ):
+        return ""
+    known = CAUSES.get(logged_cause_id(cause))
+    return capitalize_first(known.remedy) if known is not None else ""
+
+
+def describe_external_actions(account: IncidentSummary) -> list[str]:
+    """Return one sentence for each action not taken by the swarm and for each recent note."""
+    others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
+    return [
+        *(capitalize_first(_action_with_actor(it)) for it in others),
+        *(f"Note: “{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]),
+    ]
+
+
+def describe_change(it: PrecedingChange, most: int = MAX_QUOTED_NOTES) -> str:
+    """Describe a change, quoting at most ``most`` of its commits.
+
+    Example: ``a deployment rolled out a new release of payments (1 → 2) with 3 commits: “4f3efd4 Use
+    less memory” …``.
+    """
+    between = it.commits
+    if between is None:
+        return it.text
+    if between.why_not:
+        return f"{it.text}; the commits are unknown: {between.why_not}"
+    if not between.count:
+        return f"{it.text}, which is the same commit"
+    named = [f"“{one}”" for one in between.newest[:most]]
+    more = between.count - len(named)
+    named += [f"{more:,} more"] if more else []
+    commits = pluralize(between.count, "commit")
+    return f"{it.text} {'without' if between.is_back else 'with'} {commits}: {join_with_and(named)}"
+
+
+def describe_change_coverage(account: IncidentSummary) -> list[str]:
+    """Return the sentences that complete a list of changes: that there is none, or what it lacks."""
+    found = account.what_changed
+    if found is None:
+        return []
+    sentences = list(found.unseen)
+    if found.omitted:
+        sentences.insert(0, f"Older changes that are not listed: {found.omitted}.")
+    if account.changes:
+        return sentences
+    if found.quiet_ms < MINUTE_MS:
+        return sentences or [
+            "Changes from before the incident are unknown: monitoring had just begun."
+        ]
+    unit_ms = HOUR_MS if found.quiet_ms >= HOUR_MS else MINUTE_MS
+    span = pluralize(found.quiet_ms // unit_ms, "hour" if unit_ms == HOUR_MS else "minute")
+    nothing = "No change was seen" if found.unseen else "Nothing changed"
+    if found.unrelated:
+        nothing += " in the affected services or their dependencies"
+        sentences.insert(0, f"Other services had {pluralize(found.unrelated, 'change')}.")
+    if found.compared:
+        sentences.insert(0, f"Compared: {', '.join(found.compared)}.")
+    return [f"{nothing} in the {span} before the incident.", *sentences]
+
+
+def describe_instance_comparison(account: IncidentSummary) -> str:
+    """Return how the instance that has the cause differs from a healthy one, or ""."""
+    return account.what_changed.comparison if account.what_changed is not None else ""
+
+
+def describe_what_changed(
+    account: IncidentSummary,
+    at: Callable[[int], str] | None = None,
+    most: int = MAX_QUOTED_NOTES,
+) -> list[tuple[str, str]]:
+    """Answer "what changed?" with pairs of a label and a text, beginning with the blamed changes.
+
+    ``at`` formats the time of a change, and ``most`` limits the commits that are quoted for it.
+    """
+
+    def listed(*, is_blamed: bool) -> str:
+        changes = (it for it in account.changes if it.is_blamed is is_blamed)
+        texts = (f"{at(it.at_ms) if at else ''} {describe_change(it, most)}" for it in changes)
+        return "; ".join(with_repeat_counts(map(str.strip, texts)))
+
+    others = listed(is_blamed=False)
+    coverage = " ".join(describe_change_coverage(account))
+    rows = (
+        (BLAMED_LABEL, listed(is_blamed=True)),
+        (COMPARISON_LABEL, describe_instance_comparison(account)),
+        (CHANGES_LABEL, ". ".join(filter(None, (others, coverage)))),
+    )
+    return [(label, text) for label, text in rows if text]
+
+
+def describe_page(it: PagingEvent) -> str:
+    """Describe a page or its acknowledgement.
+
+    Examples: ``paged via pagerduty``, ``paged ana via command``, ``ana acknowledged via slack``.
+    """
+    way = f" via {it.way}" if it.way else ""
+    return f"{it.person} acknowledged{way}" if it.answered else f"paged {it.person}".rstrip() + way
+
+
+def with_repeat_counts(deeds: Iterable[str]) -> list[str]:
+    """Deduplicate action descriptions and append "twice" or "N times" to repeated ones."""
+    times = {1: "", 2: " twice"}
+    return [f"{it}{times.get(n, f' {n} times')}" for it, n in Counter(deeds).items()]
+
+
+def _join_action_texts(deeds: list[IncidentAction]) -> str:
+    return join_with_and(list(dict.fromkeys(it.text for it in deeds)))

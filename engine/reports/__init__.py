@@ -1,0 +1,1 @@
+"""What people read about incidents: live views, postmortems, answers and backtests."""

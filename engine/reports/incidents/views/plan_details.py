@@ -1,0 +1,123 @@
+"""Everything that a person reads before approving a plan: steps, commands, risk and warnings. No I/O.
+
+Notifications and UI clients get these texts from ``plan_details``, so that they agree.
+"""
+
+from collections.abc import Iterable, Mapping
+
+import msgspec
+
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.core.types import RemediationPlan, Repair, RevertChange
+from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.outputs.summary.formatting import capitalize_first
+from engine.outputs.summary.guarded_phrases import irreversibility_warning
+from engine.outputs.summary.names import label, labelled
+from engine.outputs.summary.phrases import describe_action, join_with_and
+from engine.remediation.resources.bindings import Binding, LocalBinding
+from engine.reports.incidents.views.commands import describe_plan_commands
+from engine.reports.incidents.views.operation_text import undo_in_words
+from engine.reports.incidents.views.plan_warnings import specific_warnings
+from engine.reports.incidents.views.step_commands import step_command
+from engine.reports.incidents.views.undo_plans import describe_undo_plan
+from engine.stream.briefs import FixStep
+from engine.stream.changes import ShownChange
+
+ENGINE_HOST = "the engine's host"
+"""The name of the machine of the engine's own services, if its real name is not known."""
+MAX_REACHED = 4
+
+
+class PlanDetails(msgspec.Struct, frozen=True):
+    """The description of one plan. Its texts come from monitored systems and must not reach an LLM."""
+
+    line: str
+    """All steps with their commands, in one line."""
+    steps: tuple[FixStep, ...]
+    risk: str
+    """The risk level, the other services that are affected, and whether the plan can be undone."""
+    warnings: tuple[str, ...]
+    """The sessions, files, secrets and unsaved data that the plan affects."""
+    warning_line: str
+    """What cannot be undone, followed by ``warnings``."""
+
+
+def plan_details(
+    plan: RemediationPlan,
+    machine: IncidentStateMachine,
+    resources: Mapping[str, Binding],
+    window: SlidingWindow | None = None,
+    now_ms: int = 0,
+    changes: Iterable[ShownChange] = (),
+    host: str = ENGINE_HOST,
+) -> PlanDetails:
+    """Describe ``plan`` for the person who approves it.
+
+    ``changes`` is the recent part of the change log, and ``host`` names the engine's own machine.
+    """
+    changes = tuple(changes)
+    irreversible = irreversibility_warning(plan)
+    warnings = specific_warnings(plan, window, now_ms)
+    return PlanDetails(
+        line=describe_undo_plan(plan, machine, changes)
+        or describe_plan_commands(plan, resources, machine.manifest),
+        steps=tuple(
+            FixStep(
+                capitalize_first(_step_text(it, plan, machine, changes)),
+                step_command(it, machine, resources, window, now_ms),
+                _host_of(it, machine, resources, host),
+            )
+            for it in plan.actions
+        ),
+        risk=f"{_risk_level(plan, machine)}. {irreversible or 'This fix can be undone.'}",
+        warnings=warnings,
+        warning_line=" ".join(filter(None, (irreversible, *warnings))),
+    )
+
+
+def undo_steps(
+    actions: Iterable[Repair], machine: IncidentStateMachine, resources: Mapping[str, Binding]
+) -> tuple[FixStep, ...]:
+    """Describe the steps of an undo, with their commands, for the person who confirms it."""
+    return tuple(
+        FixStep(
+            capitalize_first(undo_in_words(labelled(machine, it))),
+            f"restore the state {it.restored.hex()[:8]} of {label(machine, it.service)} "
+            "from before the fix"
+            if isinstance(it, RevertChange)
+            else step_command(it, machine, resources),
+            _host_of(it, machine, resources, ENGINE_HOST),
+        )
+        for it in actions
+    )
+
+
+def _step_text(
+    action: Repair,
+    plan: RemediationPlan,
+    machine: IncidentStateMachine,
+    changes: tuple[ShownChange, ...],
+) -> str:
+    if isinstance(action, RevertChange):
+        step = msgspec.structs.replace(plan, actions=(action,))
+        if text := describe_undo_plan(step, machine, changes):
+            return text
+    return describe_action(labelled(machine, action), over=False)
+
+
+def _host_of(
+    action: Repair, machine: IncidentStateMachine, resources: Mapping[str, Binding], own: str
+) -> str:
+    binding, spec = resources.get(action.service), machine.manifest.spec(action.service)
+    if binding is not None and (not isinstance(binding, LocalBinding) or binding.is_in_cloud):
+        return "AWS"
+    return spec.place if spec is not None and spec.place else own
+
+
+def _risk_level(plan: RemediationPlan, machine: IncidentStateMachine) -> str:
+    targets = {it.service for it in plan.actions}
+    others = [label(machine, it) for it in plan.reached if it not in targets]
+    more = len(others[MAX_REACHED:]) + plan.reached_unnamed
+    named = [*others[:MAX_REACHED], *([f"{more} more"] if more else [])]
+    reach = f"; it also affects {join_with_and(named)}" if named else ""
+    return f"{capitalize_first(plan.risk)} risk{reach}"

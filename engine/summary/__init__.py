@@ -1,6 +1,0 @@
-"""The incident summary, shared by notifications, postmortems, incident lists and ``ask``.
-
-``engine.summary.builder`` builds the summary from the ledger and the engine's observations, and
-``engine.summary.formatting`` formats it as text. All other code uses these two modules, so an incident
-is described the same way everywhere.
-"""
